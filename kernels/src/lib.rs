@@ -166,11 +166,10 @@ pub mod allocator {
 #[doc(hidden)]
 pub use accelerator::host::{HostCosts, HostTimes};
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
-pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
+pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request};
 pub use api::Kernels;
 pub use api::sha256::Sha256;
 pub use api::single::{ClassifiedPair, CodebookLookup};
-pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use conflict::check_regions::{Outside, Point, RecentEntries, Region, check_regions};
 pub use conflict::independent_set::independent_set;
@@ -249,6 +248,7 @@ pub mod conflicts {
 
 /// What computes, and the report of it. The feature `gpu` adds a module of that name with an accelerator.
 pub mod devices {
+    pub use crate::types::{Cancellation, Goal, SearchSpec};
     #[doc(no_inline)]
-    pub use crate::{Accelerator, Backend, Control, CpuLevel, Kernels, Run, RunInfo, Selector, Threads};
+    pub use crate::{Accelerator, Control, CpuLevel, Kernels, Run, RunInfo, Selector, Threads};
 }

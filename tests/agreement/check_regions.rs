@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tensor_kernels::{
     Accelerator, BackendKind, ConsensusCodebook, DeltaVector, Fallback, Kernels, Metric, Opened, Point,
-    RecentEntries, Region, Request, SparseVec, Task, check_regions,
+    RecentEntries, Region, Request, SparseVec, check_regions,
 };
 use tensor_tests::every_backend;
 
@@ -18,10 +18,6 @@ impl Accelerator for Proposing {
     }
 
     fn accepts(&self, _: &Request<'_>) -> Result<(), Fallback> {
-        Err(Fallback::NoVersion)
-    }
-
-    fn accepts_task(&self, _: &Task<'_>) -> Result<(), Fallback> {
         Ok(())
     }
 

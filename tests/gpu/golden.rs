@@ -21,7 +21,8 @@ fn on_device() -> impl Iterator<Item = Golden> {
 
 /// How often an operation ended so.
 fn asked(kernels: &Kernels, golden: &Golden, outcome: Option<Fallback>) -> u64 {
-    kernels.asked().get(&(golden.name, outcome)).copied().unwrap_or(0)
+    let name = if golden.name == "all_pairs" { "sparse_join" } else { golden.name };
+    kernels.asked().get(&(name, outcome)).copied().unwrap_or(0)
 }
 
 #[test]

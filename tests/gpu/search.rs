@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
     ByteView, Control, Decimal, DenseView, Fallback, HalfKind, Int8Mode, KernelError, Kernels, Metric,
-    Neighbor, RowMask, SearchOptions, SearchRows, Wanted,
+    Neighbor, Query, RowMask, SearchOptions, SearchRows, Wanted,
 };
 
 use crate::rows::{bytes, floats, scattered, view};
@@ -274,6 +274,31 @@ fn a_corpus_may_be_searched_by_two_devices() {
     let packed = first.corpus(corpus).value;
     for kernels in [&first, &second, &first] {
         assert_eq!(by_gpu(kernels.search_corpus(&packed, corpus, &options).unwrap()), expected);
+    }
+}
+
+#[test]
+fn a_threshold_of_any_precision_runs_there_with_or_without_k() {
+    let Some(gpu) = shared() else { return };
+    let gpu = kernels(gpu);
+    let cpu = Kernels::scalar().unwrap();
+    let (data, asked) = (values(700, 8, 1), values(9, 8, 2));
+    let corpus = gpu.corpus(DenseView::new(&data, 700, 8).unwrap()).value;
+    let queries = DenseView::new(&asked, 9, 8).unwrap();
+
+    for metric in METRICS {
+        for threshold in ["0.4", "1.5", "-0.123456789", "1e-300", "1e300", "-1e300"] {
+            let within = Query::new(metric).within(threshold.parse().unwrap());
+            // The device applies a small k itself. With a larger one it applies the threshold.
+            for query in [within, within.top(5), within.top(20), within.top(1_024)] {
+                let found = by_gpu(gpu.query(&corpus, queries, &query).unwrap());
+                assert_eq!(
+                    found.nearest,
+                    cpu.query(&corpus, queries, &query).unwrap().value.nearest,
+                    "{query:?}"
+                );
+            }
+        }
     }
 }
 

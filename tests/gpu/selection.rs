@@ -94,10 +94,10 @@ fn figures_decide_if_they_are_of_this_device() {
 fn what_the_device_keeps_is_not_counted_as_sent_again() {
     let Some(gpu) = shared() else { return };
     let (deltas, other, thresholds) = (deltas(100, 64, 20, 1), deltas(50, 64, 20, 2), Thresholds::default());
-    let cosines = || Work::of(&Request::CosineConflicts((&deltas).into(), &thresholds)).up;
+    let cosines = || Work::of(&Request::CosineConflicts((&deltas).into(), &thresholds)).unwrap().up;
     let matrix = || {
         let input = ConflictInput::cross((&deltas).into(), (&other).into(), None).unwrap();
-        Work::of(&Request::ConflictMatrices(&[input], &thresholds)).up
+        Work::of(&Request::ConflictMatrices(&[input], &thresholds)).unwrap().up
     };
     let before = (cosines(), matrix());
     by_gpu(kernels(gpu).cosine_conflicts(&deltas, &thresholds));

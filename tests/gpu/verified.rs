@@ -108,7 +108,7 @@ fn every_fault_is_caught_and_loses_no_conflict() {
 fn the_selector_counts_the_sums_that_are_read() {
     let (left, right) = (deltas(100, 64, 20, 1), deltas(500, 64, 20, 2));
     let down = |inputs: &[ConflictInput<'_>]| {
-        Work::of(&Request::ConflictMatrices(inputs, &Thresholds::default())).down
+        Work::of(&Request::ConflictMatrices(inputs, &Thresholds::default())).unwrap().down
     };
     let bytes = f64::from(8 * 100 * (100 + 500));
     assert!(down(&inputs(&left, &right)) < bytes / 10.0);

@@ -42,7 +42,8 @@ fn every_operation_of_the_catalogue_is_where_its_name_says() {
         if !WITHOUT_REFERENCE.contains(&name) {
             companions.push(reference);
         }
-        if operation.backends.contains(&BackendKind::Gpu) {
+        // On a device, `all_pairs` is a sparse join.
+        if operation.backends.contains(&BackendKind::Gpu) && name != "all_pairs" {
             companions.push(format!("kernels/src/gpu/{name}"));
         }
         for companion in companions {

@@ -2,7 +2,7 @@
 //!
 //! A call passes through these stages:
 //!
-//! 1. It is described as a [`Request`] or a [`Task`], and the [`Accelerator`] says whether it supports that shape.
+//! 1. It is described as a [`Request`], and the [`Accelerator`] says whether it supports that shape.
 //! 2. The [`selector`], if there is one, compares the expected times. The device's includes the work that stays on the
 //!    [`host`]. A long join or search then gives a slice to each side.
 //! 3. The accelerator returns the same bytes as the CPU would, in chunks for a [`join`]. Or it returns a [`Fallback`], and
@@ -12,8 +12,8 @@
 
 pub(crate) mod host;
 mod join;
+mod request;
 pub(crate) mod selector;
-mod task;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -21,21 +21,23 @@ use std::time::Duration;
 use self::host::HostCosts;
 pub use self::join::JoinChunks;
 pub(crate) use self::join::{FIRST_CHUNK_ROWS, FOLDED_COLUMNS, is_folded};
-pub use self::task::Task;
+pub use self::request::Request;
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::planner::corpus::Corpus;
 use crate::run::Fallback;
 use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
-    Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Threshold, Thresholds,
+    Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
+    DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
+    Thresholds,
 };
 
-/// A device that computes some operations with the same bytes as every [`Backend`](crate::Backend), or reports why it
-/// did not. [`Kernels::with_accelerator`](crate::Kernels::with_accelerator) tries it first. Methods that it does not
+/// A device that computes some operations with the same bytes as the CPU, or reports why it did not.
+/// [`Kernels::with_accelerator`](crate::Kernels::with_accelerator) tries it first. Methods that it does not
 /// override return [`Fallback::NoVersion`].
+///
+/// A method with a [`Cancellation`] may return anything once that is cancelled. The caller discards the result.
 pub trait Accelerator: Send + Sync + Debug {
     /// The device name from the driver, or the reason why the device could not be opened.
     fn name(&self) -> String;
@@ -45,18 +47,6 @@ pub trait Accelerator: Send + Sync + Debug {
     /// # Errors
     /// Why the CPU has to compute this.
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback>;
-
-    /// [`accepts`](Self::accepts) for a [`Task`].
-    ///
-    /// # Errors
-    /// Why the CPU has to compute this.
-    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
-        match task {
-            // `accepts` decides, once the matrices are made.
-            Task::ConflictWindow { .. } => Ok(()),
-            _ => Err(Fallback::NoVersion),
-        }
-    }
 
     /// Opens the device if it is not open yet, and measures its latency and bandwidth.
     ///
@@ -103,7 +93,7 @@ pub trait Accelerator: Send + Sync + Debug {
         Err(Fallback::NoVersion)
     }
 
-    /// As [`Kernels::search_corpus`](crate::Kernels::search_corpus).
+    /// As [`Kernels::query`](crate::Kernels::query). The lists must meet both limits of the goal.
     ///
     /// # Errors
     /// Why the CPU has to compute this.
@@ -111,9 +101,10 @@ pub trait Accelerator: Send + Sync + Debug {
         &self,
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
+        spec: SearchSpec<'_>,
+        cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
-        let _ = (corpus, queries, options);
+        let _ = (corpus, queries, spec, cancellation);
         Err(Fallback::NoVersion)
     }
 
@@ -136,8 +127,13 @@ pub trait Accelerator: Send + Sync + Debug {
     ///
     /// # Errors
     /// Why the CPU has to compute this or report the invalid input.
-    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
-        let _ = (rows, options);
+    fn kmeans(
+        &self,
+        rows: DenseView<'_>,
+        options: &KMeansFitOptions<'_>,
+        cancellation: &Cancellation,
+    ) -> Result<KMeans, Fallback> {
+        let _ = (rows, options, cancellation);
         Err(Fallback::NoVersion)
     }
 
@@ -145,8 +141,13 @@ pub trait Accelerator: Send + Sync + Debug {
     ///
     /// # Errors
     /// Why the CPU has to compute this.
-    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        let _ = (book, rows);
+    fn quantize(
+        &self,
+        book: &Codebook,
+        rows: DenseView<'_>,
+        cancellation: &Cancellation,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let _ = (book, rows, cancellation);
         Err(Fallback::NoVersion)
     }
 
@@ -173,21 +174,8 @@ pub trait Accelerator: Send + Sync + Debug {
         Err(Fallback::NoVersion)
     }
 
-    /// As [`Kernels::all_pairs`](crate::Kernels::all_pairs).
-    ///
-    /// # Errors
-    /// Why the CPU has to compute this.
-    fn all_pairs(
-        &self,
-        pairs: &Pairs<'_>,
-        similarity: Similarity,
-        at_least: Decimal,
-    ) -> Result<Vec<ScoredPair>, Fallback> {
-        let _ = (pairs, similarity, at_least);
-        Err(Fallback::NoVersion)
-    }
-
-    /// The pairs of [`all_pairs`](Self::all_pairs) in chunks, without those of two empty rows if `skip_empty_rows`.
+    /// The pairs of [`Kernels::all_pairs`](crate::Kernels::all_pairs) in chunks, without those of two empty rows if
+    /// `skip_empty_rows`.
     ///
     /// # Errors
     /// Why the CPU has to compute this. After a chunk that is an error, the CPU computes the remaining rows.
@@ -197,12 +185,14 @@ pub trait Accelerator: Send + Sync + Debug {
         similarity: Similarity,
         at_least: Decimal,
         skip_empty_rows: bool,
+        cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        let _ = (pairs, similarity, at_least, skip_empty_rows);
+        let _ = (pairs, similarity, at_least, skip_empty_rows, cancellation);
         Err(Fallback::NoVersion)
     }
 
-    /// The pairs of [`Kernels::dense_join`](crate::Kernels::dense_join) in chunks.
+    /// The pairs of [`Kernels::dense_join`](crate::Kernels::dense_join) in chunks. A join
+    /// [by magnitude](DensePairs::is_by_magnitude) also wants the pairs whose negated cosine reaches the threshold.
     ///
     /// # Errors
     /// As [`sparse_join`](Self::sparse_join).
@@ -211,22 +201,9 @@ pub trait Accelerator: Send + Sync + Debug {
         pairs: DensePairs<'a>,
         metric: Metric,
         threshold: Threshold,
+        cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        let _ = (pairs, metric, threshold);
-        Err(Fallback::NoVersion)
-    }
-
-    /// The same for the pairs i < j whose cosine reaches a positive threshold in magnitude, which
-    /// [`Kernels::conflict_chunks`](crate::Kernels::conflict_chunks) asks for. Each score is the cosine with its sign.
-    ///
-    /// # Errors
-    /// As [`sparse_join`](Self::sparse_join).
-    fn dense_join_by_magnitude<'a>(
-        &'a self,
-        rows: SearchRows<'a>,
-        threshold: Threshold,
-    ) -> Result<JoinChunks<'a>, Fallback> {
-        let _ = (rows, threshold);
+        let _ = (pairs, metric, threshold, cancellation);
         Err(Fallback::NoVersion)
     }
 
@@ -238,35 +215,6 @@ pub trait Accelerator: Send + Sync + Debug {
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
         let _ = checks;
         Err(Fallback::NoVersion)
-    }
-}
-
-/// An operation that an accelerator may implement, with its inputs.
-#[derive(Debug, Clone, Copy)]
-pub enum Request<'a> {
-    /// [`Accelerator::conflict_matrices`].
-    ConflictMatrices(&'a [ConflictInput<'a>], &'a Thresholds),
-    /// [`Accelerator::cosine_conflicts`].
-    CosineConflicts(CosineRows<'a>, &'a Thresholds),
-    /// [`Accelerator::search`].
-    Search(&'a Corpus<'a>, SearchRows<'a>, &'a SearchOptions<'a>),
-    /// [`Accelerator::kmeans_codes`].
-    KMeansCodes(&'a [i8], u32, &'a KMeansCodesOptions),
-    /// [`Accelerator::all_pairs`].
-    AllPairs(&'a Pairs<'a>, Similarity, Decimal),
-}
-
-impl Request<'_> {
-    /// The operation's name in the [catalogue](crate::OPERATIONS).
-    #[must_use]
-    pub const fn operation(&self) -> &'static str {
-        match self {
-            Self::ConflictMatrices(..) => "conflict_matrix",
-            Self::CosineConflicts(..) => "cosine_classes",
-            Self::Search(..) => "search",
-            Self::KMeansCodes(..) => "kmeans",
-            Self::AllPairs(..) => "all_pairs",
-        }
     }
 }
 

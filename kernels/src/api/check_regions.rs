@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use super::Kernels;
-use crate::accelerator::{Accelerator, Task};
+use crate::accelerator::{Accelerator, Request};
 use crate::conflict::check_regions::{Outside, Point, RecentEntries, Region, check_with_candidates};
 use crate::run::Run;
 use crate::types::KernelError;
@@ -29,7 +29,7 @@ impl Kernels {
         checks: &[(Point<'_>, Region<'_>)],
         recent: &mut RecentEntries,
     ) -> Result<Run<Vec<Option<Outside>>>, KernelError> {
-        let task = Task::CheckRegions { checks, hits: recent.hits(), misses: recent.misses() };
+        let request = Request::CheckRegions { checks, hits: recent.hits(), misses: recent.misses() };
         // Both sides borrow it, but only one of them gets to use it.
         let recent = Mutex::new(recent);
         let decide = |candidates: &[Vec<u32>]| {
@@ -45,6 +45,6 @@ impl Kernels {
             let candidates = accelerator.candidate_entries(checks)?;
             Ok(decide(&candidates))
         };
-        self.run_task(&task, on_device, on_cpu).transpose()
+        self.run_accelerated(&request, on_device, on_cpu).transpose()
     }
 }

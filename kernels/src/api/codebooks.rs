@@ -1,15 +1,10 @@
 //! Codebooks: nearest-entry lookup and training.
 
-use super::kmeans::{Stopped, train_on};
 use super::{Kernels, same_dim};
-use crate::accelerator::{Accelerator, Request, Task};
-use crate::backend::Engine;
+use crate::accelerator::Request;
 use crate::kmeans::residual::{HierarchicalCodes, hierarchical_codes};
 use crate::kmeans::stream::KMeansStream;
-use crate::kmeans::{
-    KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, PointRows, on_directions, train_dense,
-};
-use crate::platform::isa::Level;
+use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 use crate::run::Run;
 use crate::types::{
     Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor,
@@ -32,12 +27,9 @@ impl Kernels {
             same_dim(rows.dim(), book.dim())?;
         }
         self.watched(|cancellation| {
-            self.run_task(
-                &Task::Quantize(book, rows),
-                |accelerator| {
-                    let _loan = cancellation.lend();
-                    accelerator.quantize(book, rows)
-                },
+            self.run_accelerated(
+                &Request::Quantize(book, rows),
+                |accelerator| accelerator.quantize(book, rows, cancellation),
                 || self.run(|engine| engine.quantize(book, rows, cancellation)),
             )
         })
@@ -59,8 +51,8 @@ impl Kernels {
         if deltas.rows() > 0 && !book.is_empty() {
             same_dim(deltas.dim() as usize, book.dim() as usize)?;
         }
-        Ok(self.run_task(
-            &Task::QuantizeDeltas(book, deltas),
+        Ok(self.run_accelerated(
+            &Request::QuantizeDeltas(book, deltas),
             |accelerator| accelerator.quantize_deltas(book, deltas, metric),
             || self.run(|engine| engine.quantize_deltas(book, deltas, metric)),
         ))
@@ -92,26 +84,7 @@ impl Kernels {
     /// # Errors
     /// [`Metric::Dot`], under which a longer centroid is always nearer.
     pub fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<Run<KMeans>, KernelError> {
-        let KMeansOptions { k, max_iterations, metric, .. } = *options;
-        let task = Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
-        let run = self.watched(|cancellation| {
-            let on_device = |accelerator: &dyn Accelerator| {
-                let train = |rows: DenseView<'_>| train_on(accelerator, cancellation, rows, &options.into());
-                Stopped::split(on_directions(None, rows, metric, |kept| kept.with_view(train)))
-            };
-            let on_cpu = || {
-                let level = self.engine.level();
-                let train = |kept: PointRows<'_>| match self.engine {
-                    Engine::Custom(_) => {
-                        kept.with_view(|rows| self.engine.kmeans(rows, options, cancellation))
-                    }
-                    _ => train_dense(level, kept, options, cancellation),
-                };
-                self.run(|_| on_directions(Level::open(level), rows, metric, train))
-            };
-            self.run_task(&task, on_device, on_cpu)
-        })?;
-        run.transpose()
+        self.kmeans_fit(rows.into(), &options.into())
     }
 
     /// Updates an online codebook with one batch, and returns each row's nearest centroid before the update; empty if

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Instant;
 
 use super::Kernels;
-use crate::accelerator::{Accelerator, Request, Task};
+use crate::accelerator::{Accelerator, Request};
 use crate::conflict::window_job::WindowJob;
 use crate::run::{Fallback, Run};
 use crate::types::deltas::delta_panels::DeltaPanels;
@@ -91,7 +91,7 @@ impl Kernels {
         let own = if has_within { deltas.len() } else { 0 };
         let pairs = behind.len() * rows + own * own.saturating_sub(1) / 2;
         let kept = segments.iter().filter_map(|segment| segment.rows.batch_if_cached());
-        let task = Task::ConflictWindow {
+        let request = Request::ConflictWindow {
             pairs,
             rows: rows + behind.len() + own,
             dim: deltas.first().map_or(0, |(delta, _)| delta.dim() as usize),
@@ -116,7 +116,7 @@ impl Kernels {
             };
             if threads == 1 { self.run_here(compare) } else { self.run(|_| compare()) }
         };
-        self.run_task(&task, on_device, on_cpu)
+        self.run_accelerated(&request, on_device, on_cpu)
     }
 }
 

@@ -1,6 +1,5 @@
 //! Long calls report progress and stop when they are cancelled.
 
-use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -8,9 +7,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::{
-    Backend, Codebook, ConflictInput, Control, DenseView, Index, Isa, KernelError, Kernels, Metric, Pairs,
-    ScalarBackend, SimdBackend, Similarity, SparseBatch, SparseIndex, SparseMetric, Threads, Thresholds,
-    Wanted,
+    Codebook, ConflictInput, Control, DenseView, Index, Isa, KernelError, Kernels, Metric, Pairs, Similarity,
+    SparseBatch, SparseIndex, SparseMetric, Threads, Thresholds, Wanted,
 };
 
 const DIM: usize = 32;
@@ -87,22 +85,6 @@ fn a_control_affects_only_its_own_handle_and_ends_at_its_total() {
             assert_eq!((control.progress().fraction(), control.fraction()), (1.0, 1.0), "{name}");
         }
     });
-}
-
-#[test]
-fn a_custom_backend_passes_the_control_on_to_a_built_in_one() {
-    let simd = SimdBackend::detect().map(|simd| Arc::new(simd) as Arc<dyn Backend>);
-    for backend in simd.into_iter().chain([Arc::new(ScalarBackend) as _]) {
-        let built_in = Kernels::at_level(backend.level(), Threads::from_count(2)).unwrap();
-        let custom = Kernels::with_backend(backend, Threads::from_count(2)).unwrap();
-        for_each_call(200, |name, call| {
-            let progress = |kernels: &Kernels| {
-                let control = Control::new();
-                call(&kernels.with_control(&control)).map(|()| control.progress()).unwrap()
-            };
-            assert_eq!(progress(&custom), progress(&built_in), "{name} {custom:?}");
-        });
-    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A search that may go to an accelerator or a custom backend.
+//! A search that may go to an accelerator.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -9,54 +9,42 @@ use super::dispatch::Offer;
 use super::query_slices::{Lists, QuerySlices, Searcher};
 use crate::accelerator::Request;
 use crate::accelerator::selector::{Side, Slices};
-use crate::backend::Engine;
 use crate::planner::corpus::Corpus;
 use crate::planner::corpus::batching::BatchKey;
 use crate::planner::{Cache, Context, SearchJob};
 use crate::run::{Fallback, Run};
-use crate::types::{
-    Answers, Cancellation, Neighbor, SearchMethod, SearchOptions, SearchRows, SearchSpec, SearchStats,
-};
+use crate::types::{Answers, Cancellation, Neighbor, SearchMethod, SearchRows, SearchSpec, SearchStats};
 
 impl Kernels {
-    /// The options of a search that is offered to an accelerator or a custom backend. A k-d tree that skips nearly all
-    /// rows beats both, but an accelerator without a selector is always asked.
-    pub(super) fn delegated<'a>(&self, job: &SearchJob<'a>) -> Option<SearchOptions<'a>> {
-        let SearchSpec { metric, goal, only, limits, method, .. } = job.spec;
-        let has_other = self.accelerated.is_some() || matches!(self.engine, Engine::Custom(_));
-        if !has_other || method.is_some() || job.within.is_some() {
-            return None;
+    /// Whether a search is offered to the accelerator. A k-d tree that skips nearly all rows beats it, but one without a
+    /// selector is always asked.
+    pub(super) fn is_delegated(&self, job: &SearchJob<'_>) -> bool {
+        if self.accelerated.is_none() || job.spec.method.is_some() || job.within.is_some() {
+            return false;
         }
-        let wanted = goal.to_wanted()?;
 
         let is_offered = match job.method() {
-            SearchMethod::Tree if job.has_unrivalled_tree() => {
-                self.accelerated.is_some() && self.selector().is_none()
-            }
+            SearchMethod::Tree if job.has_unrivalled_tree() => self.selector().is_none(),
             SearchMethod::Bands if job.source.preparation.is_some() => self.may_accelerate(),
-            _ => limits.is_empty() || self.may_accelerate(),
+            _ => job.spec.limits.is_empty() || self.may_accelerate(),
         };
-        if !is_offered || !job.source.is_sound() {
-            return None;
-        }
-        Some(SearchOptions { metric, wanted, only })
+        is_offered && job.source.is_sound()
     }
 
     /// Runs such a search, batched with those of other callers.
-    pub(super) fn delegate(
-        &self,
-        corpus: &Corpus<'_>,
-        job: &SearchJob<'_>,
-        options: &SearchOptions<'_>,
-    ) -> Run<Answers<Neighbor>> {
+    pub(super) fn delegate(&self, corpus: &Corpus<'_>, job: &SearchJob<'_>) -> Run<Answers<Neighbor>> {
+        let SearchSpec { metric, goal, only, .. } = job.spec;
+        // The limits belong to this job's queries, which a batch or a slice renumbers.
+        let spec = SearchSpec { limits: &[], ..job.spec };
+
         // Only a trial tells whether the CPU's tree beats the device.
         let for_this_call = Cache::default();
         let is_chosen = self.selector().is_some_and(|selector| !selector.is_absent());
-        let job = if is_chosen && self.has_planner() { job.with_tried_tree(&for_this_call) } else { *job };
+        let job = if is_chosen { job.with_tried_tree(&for_this_call) } else { *job };
 
         let stats = Cell::new(SearchStats::default());
         let search = |queries: SearchRows<'_>| {
-            DelegatedSearch { kernels: self, corpus, job: &job, options, queries, stats: &stats }.run()
+            DelegatedSearch { kernels: self, corpus, job: &job, spec, queries, stats: &stats }.run()
         };
 
         let run = match &self.accelerated {
@@ -65,28 +53,22 @@ impl Kernels {
             Some(accelerated)
                 if accelerated.may_be_asked()
                     && corpus.is_packed()
-                    && options.only.is_none()
+                    && only.is_none()
                     && self.control().is_none()
                     && self.pool.current_thread_index().is_none() =>
             {
-                let SearchOptions { metric, wanted, .. } = *options;
-                let key = BatchKey { accelerator: accelerated.id(), dim: job.queries.dim(), metric, wanted };
+                let key = BatchKey { accelerator: accelerated.id(), dim: job.queries.dim(), metric, goal };
                 corpus.batcher().search(key, job.queries, search)
             }
             _ => search(job.queries),
         };
 
         run.map(|mut nearest| {
-            options.metric.clamp_lists(&mut nearest);
+            metric.clamp_lists(&mut nearest);
             let mut answers = Answers::exact(corpus.rows().rows(), nearest);
             answers.stats += SearchStats { pairs: 0, returned: 0, ..stats.get() };
             answers
         })
-    }
-
-    /// Whether the CPU searches with the built-in code, whose time the planner knows.
-    const fn has_planner(&self) -> bool {
-        !matches!(self.engine, Engine::Custom(_))
     }
 }
 
@@ -94,7 +76,7 @@ struct DelegatedSearch<'a> {
     kernels: &'a Kernels,
     corpus: &'a Corpus<'a>,
     job: &'a SearchJob<'a>,
-    options: &'a SearchOptions<'a>,
+    spec: SearchSpec<'a>,
     /// Those of the job, and perhaps those of other callers.
     queries: SearchRows<'a>,
     /// What the CPU has done.
@@ -106,10 +88,10 @@ impl DelegatedSearch<'_> {
         let kernels = self.kernels;
         let count = self.queries.rows();
         let slices = QuerySlices::new(self, count, &kernels.cancellation);
-        let is_divisible = kernels.has_planner() && QuerySlices::is_divisible(self.queries);
+        let is_divisible = QuerySlices::is_divisible(self.queries);
 
-        let request = Request::Search(self.corpus, self.queries, self.options);
-        let planner = || kernels.has_planner().then(|| self.cpu_ns(0..count));
+        let request = Request::Search(self.corpus, self.queries, self.spec);
+        let planner = || Some(self.cpu_ns(0..count));
         let offer = Offer::of(&request)
             .planned_by(&planner)
             .in_slices(is_divisible.then_some(&slices as &dyn Slices));
@@ -124,24 +106,18 @@ impl DelegatedSearch<'_> {
 
     fn job_for<'j>(&'j self, queries: Range<usize>, cancellation: &'j Cancellation) -> SearchJob<'j> {
         let context = Context { cancellation, ..self.job.context };
-        SearchJob::new(context, self.job.source, self.queries.slice(queries), self.options.into())
+        SearchJob::new(context, self.job.source, self.queries.slice(queries), self.spec)
     }
 }
 
 impl Searcher for DelegatedSearch<'_> {
     fn search(&self, side: Side, queries: Range<usize>, progress: &Cancellation) -> Result<Lists, Fallback> {
-        let Self { kernels, corpus, options, .. } = *self;
+        let Self { kernels, corpus, spec, .. } = *self;
         let rows = self.queries.slice(queries.clone());
         match side {
             Side::Device => {
                 let accelerator = kernels.accelerator().ok_or(Fallback::Absent)?;
-                kernels.install(|| {
-                    let _loan = progress.lend();
-                    accelerator.search(corpus, rows, options)
-                })
-            }
-            Side::Cpu if !kernels.has_planner() => {
-                Ok(kernels.install(|| kernels.engine.search(corpus, rows, options, progress)))
+                kernels.install(|| accelerator.search(corpus, rows, spec, progress))
             }
             Side::Cpu => {
                 let answers = self.job_for(queries, progress).run_unforced();

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use super::Kernels;
 use super::dispatch::{LazyPlan, Offer};
 use super::join_stream::{CpuChunks, Join, JoinStream};
-use crate::accelerator::Task;
+use crate::accelerator::Request;
 use crate::dense::join::{DenseJoinPlan, JoinJob, PairSink, scan_preparation_ns};
 use crate::dense::score_matrix::Score;
 use crate::run::{Fallback, Run};
@@ -112,12 +112,12 @@ impl Kernels {
             left_rows: pairs.left.rows(),
             pairs_before: &|row| pairs.before(row),
             start_device: &|| {
-                let accelerator = self.accelerator().ok_or(Fallback::Absent)?;
-                if pairs.is_by_magnitude {
-                    accelerator.dense_join_by_magnitude(pairs.left, threshold)
-                } else {
-                    accelerator.dense_join(pairs, metric, threshold)
-                }
+                self.accelerator().ok_or(Fallback::Absent)?.dense_join(
+                    pairs,
+                    metric,
+                    threshold,
+                    &self.cancellation,
+                )
             },
             start_cpu: &start_cpu,
             cpu_preparation_ns: scan_preparation_ns(pairs),
@@ -132,8 +132,8 @@ impl Kernels {
             None => job.run(plan.take(), &mut |chunk| give(&chunk[stream.repeated(chunk)..])),
         };
 
-        let task = Task::DenseJoin(pairs);
-        let offer = Offer::of_task(&task).planned_by(&planner).in_slices(Some(&stream));
+        let request = Request::DenseJoin(pairs);
+        let offer = Offer::of(&request).planned_by(&planner).in_slices(Some(&stream));
         self.run_offer(offer, |_| stream.finish_on_device(), || self.run_here(|| stream.finish_on_cpu(whole)))
     }
 

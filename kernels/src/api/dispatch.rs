@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use super::Kernels;
 use crate::accelerator::selector::{Checked, Decision, Selector, Slices, Workload, slowdown_warning};
-use crate::accelerator::{Accelerator, Request, Task};
+use crate::accelerator::{Accelerator, Request};
 use crate::run::{BackendKind, Fallback, Run, RunInfo};
 
 /// How often an accelerator was thought of for an operation, by what came of it.
@@ -17,24 +17,14 @@ pub(crate) type DispatchCounts = BTreeMap<(&'static str, Option<Fallback>), u64>
 /// A call that an accelerator may take.
 #[derive(Clone, Copy)]
 pub(super) struct Offer<'a> {
-    call: Call<'a>,
+    request: &'a Request<'a>,
     planner: Option<&'a dyn Fn() -> Option<f64>>,
     slices: Option<&'a dyn Slices>,
 }
 
-#[derive(Clone, Copy)]
-enum Call<'a> {
-    Request(&'a Request<'a>),
-    Task(&'a Task<'a>),
-}
-
 impl<'a> Offer<'a> {
     pub(super) const fn of(request: &'a Request<'a>) -> Self {
-        Self { call: Call::Request(request), planner: None, slices: None }
-    }
-
-    pub(super) const fn of_task(task: &'a Task<'a>) -> Self {
-        Self { call: Call::Task(task), planner: None, slices: None }
+        Self { request, planner: None, slices: None }
     }
 
     /// `planner` gives the CPU's nanoseconds on one thread, if it knows them better than the shape does.
@@ -47,19 +37,9 @@ impl<'a> Offer<'a> {
         Self { slices, ..self }
     }
 
-    const fn operation(&self) -> &'static str {
-        match self.call {
-            Call::Request(request) => request.operation(),
-            Call::Task(task) => task.operation(),
-        }
-    }
-
     /// Why the accelerator refuses the call, or else its size. One without a size is always faster on the CPU.
     fn workload(&self, accelerator: &dyn Accelerator) -> Result<Option<Workload>, Fallback> {
-        match self.call {
-            Call::Request(request) => accelerator.accepts(request).map(|()| Some(Workload::of(request))),
-            Call::Task(task) => accelerator.accepts_task(task).map(|()| Workload::of_task(task)),
-        }
+        accelerator.accepts(self.request).map(|()| Workload::of(self.request))
     }
 
     fn planned(&self, kernels: &Kernels, workload: Workload) -> Workload {
@@ -152,7 +132,7 @@ impl Accelerated {
         let finish = |Decision { offload, choice }| {
             let answer = offload.and_then(|()| on_device(&*self.accelerator));
             let fallback = answer.as_ref().err().copied();
-            self.count(offer.operation(), fallback);
+            self.count(offer.request.operation(), fallback);
 
             let run = match answer {
                 Ok(value) => {
@@ -194,8 +174,8 @@ impl Accelerated {
     ) -> Run<T> {
         let processors = kernels.processors(&*self.accelerator);
         let mut decision = selector.decide(processors, &workload);
-        if let (Ok(()), Call::Request(request)) = (decision.offload, offer.call)
-            && let Some(with_pairs) = workload.with_listed_pairs(request)
+        if decision.offload.is_ok()
+            && let Some(with_pairs) = workload.with_listed_pairs(offer.request)
         {
             workload = with_pairs;
             decision = selector.decide(processors, &workload);

@@ -1,7 +1,7 @@
 //! Conversions to and from deltas, int8, f16 and bf16.
 
 use super::{Kernels, same_dim, same_len};
-use crate::accelerator::Task;
+use crate::accelerator::Request;
 use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
 use crate::types::{
@@ -26,8 +26,8 @@ impl Kernels {
     /// Agreement: exact: quotients in f64, rounded half to even. Shape: `rows × dim`. Cost: O(rows · dim).
     #[must_use]
     pub fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Run<Int8Rows> {
-        self.run_task(
-            &Task::Int8Quantize(rows),
+        self.run_accelerated(
+            &Request::Int8Quantize(rows),
             |accelerator| accelerator.int8_quantize(rows, mode),
             || {
                 let mut out = Int8Rows::zeroed_like(mode, rows.rows(), rows.dim());
@@ -49,8 +49,8 @@ impl Kernels {
         same_dim(out.dim(), rows.dim())?;
         same_len("out", out.rows(), rows.rows())?;
         let mode = out.mode();
-        let run = self.run_task(
-            &Task::Int8Quantize(rows),
+        let run = self.run_accelerated(
+            &Request::Int8Quantize(rows),
             |accelerator| accelerator.int8_quantize(rows, mode).map(Some),
             || self.run(|engine| engine.int8_quantize(rows, out)).map(|()| None),
         );

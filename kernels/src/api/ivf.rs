@@ -5,12 +5,12 @@ use std::cell::RefCell;
 use super::Kernels;
 use super::dispatch::Offer;
 use super::kmeans::{Stopped, train_on};
-use crate::accelerator::{Accelerator, Task};
+use crate::accelerator::{Accelerator, Request};
 use crate::kmeans::{KMeans, KMeansFitOptions};
 use crate::planner::Context;
 use crate::planner::ivf::{Offload, fit_on_cpu};
 use crate::run::Fallback;
-use crate::types::{Codebook, DenseView, KernelError};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError};
 
 // The callers are on the pool already.
 impl Offload for Kernels {
@@ -29,17 +29,17 @@ impl Offload for Kernels {
             Stopped::split(train_on(accelerator, context.cancellation, view, options))
         };
         let on_cpu = || self.run_here(|| fit_on_cpu(context, &mut sample.borrow_mut(), dim, options));
-        let task = Task::KMeans { rows, dim, k: options.k, max_iterations: options.max_iterations };
-        self.run_offer(Offer::of_task(&task), on_device, on_cpu).value
+        let request = Request::KMeans { rows, dim, k: options.k, max_iterations: options.max_iterations };
+        self.run_offer(Offer::of(&request), on_device, on_cpu).value
     }
 
     fn labels(&self, book: &Codebook, rows: DenseView<'_>, on_cpu: &dyn Fn() -> Vec<u32>) -> Vec<u32> {
         let on_device = |accelerator: &dyn Accelerator| {
-            let nearest = accelerator.quantize(book, rows)?.into_iter().flatten();
+            let nearest = accelerator.quantize(book, rows, Cancellation::NONE)?.into_iter().flatten();
             let labels: Vec<u32> =
                 nearest.map(|entry| entry.row).filter(|&label| (label as usize) < book.len()).collect();
             if labels.len() == rows.rows() { Ok(labels) } else { Err(Fallback::Mismatch) }
         };
-        self.run_offer(Offer::of_task(&Task::Quantize(book, rows)), on_device, || self.run_here(on_cpu)).value
+        self.run_offer(Offer::of(&Request::Quantize(book, rows)), on_device, || self.run_here(on_cpu)).value
     }
 }

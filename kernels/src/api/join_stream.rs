@@ -89,11 +89,7 @@ impl<'a, 'c> JoinStream<'a, 'c> {
 
         match side {
             Side::Device if self.device.borrow().is_none() => {
-                let start = self.join.start_device;
-                let chunks = self.kernels.install(|| {
-                    let _loan = cancellation.lend();
-                    start()
-                })?;
+                let chunks = self.kernels.install(self.join.start_device)?;
                 self.device.replace(Some(chunks));
             }
             Side::Cpu if self.cpu.borrow().is_none() => _ = self.cpu.replace((self.join.start_cpu)()),

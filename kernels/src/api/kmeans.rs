@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{Kernels, same_len};
-use crate::accelerator::{Accelerator, Task};
+use crate::accelerator::{Accelerator, Request};
 use crate::kmeans::draws::Draws;
 use crate::kmeans::memory::with_whole_need;
 use crate::kmeans::{
@@ -74,8 +74,8 @@ impl Kernels {
                 };
                 Stopped::split(job().map_err(Stopped::from).and_then(|job| job.fit(options, train)))
             };
-            let task = Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
-            self.run_task(&task, on_device, on_cpu)
+            let request = Request::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
+            self.run_accelerated(&request, on_device, on_cpu)
         })?;
         run.transpose()
     }
@@ -212,8 +212,7 @@ pub(super) fn train_on(
     rows: DenseView<'_>,
     options: &KMeansFitOptions<'_>,
 ) -> Result<KMeans, Stopped> {
-    let _loan = cancellation.lend();
-    let trained = accelerator.kmeans(rows, options);
+    let trained = accelerator.kmeans(rows, options, cancellation);
     cancellation.check()?;
     trained.map_err(Stopped::Device)
 }

@@ -52,8 +52,8 @@ use std::time::{Duration, Instant};
 use self::dispatch::{Accelerated, Offer, SlowdownReport};
 use crate::accelerator::host::{self, HostTimes};
 use crate::accelerator::selector::{Processors, Selector};
-use crate::accelerator::{Accelerator, Request, Task};
-use crate::backend::{Backend, Engine};
+use crate::accelerator::{Accelerator, Request};
+use crate::backend::Engine;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::platform::pool::install;
@@ -114,18 +114,6 @@ impl Kernels {
     /// machine lacks it. There is no fallback to another level.
     pub fn at_level(level: CpuLevel, threads: Threads) -> Result<Self, KernelError> {
         let engine = Engine::open(level).ok_or_else(|| level.unavailable())?;
-        Self::with_engine(engine, threads)
-    }
-
-    /// A custom backend, such as a test's mock that records calls or injects failures.
-    ///
-    /// # Errors
-    /// [`KernelError::Threads`] where the threads cannot be started.
-    pub fn with_backend(backend: Arc<dyn Backend>, threads: Threads) -> Result<Self, KernelError> {
-        Self::with_engine(Engine::Custom(backend), threads)
-    }
-
-    fn with_engine(engine: Engine, threads: Threads) -> Result<Self, KernelError> {
         let pool = start_pool(threads.count())?;
         Ok(Self { engine, pool, accelerated: None, cancellation: Cancellation::default() })
     }
@@ -257,7 +245,7 @@ impl Kernels {
 
     /// Which kind of backend this runs on the CPU.
     #[must_use]
-    pub fn kind(&self) -> BackendKind {
+    pub const fn kind(&self) -> BackendKind {
         self.engine.kind()
     }
 
@@ -287,16 +275,6 @@ impl Kernels {
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
         self.run_offer(Offer::of(request), |accelerator| self.install(|| on_device(accelerator)), on_cpu)
-    }
-
-    /// The same for a task.
-    fn run_task<T: Send>(
-        &self,
-        task: &Task<'_>,
-        on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback> + Send,
-        on_cpu: impl FnOnce() -> Run<T>,
-    ) -> Run<T> {
-        self.run_offer(Offer::of_task(task), |accelerator| self.install(|| on_device(accelerator)), on_cpu)
     }
 
     /// The same for any offer. `on_device` runs on the caller's thread.

@@ -1,14 +1,11 @@
 //! Similarity of sparse rows: all pairs, listed pairs, one to many, and single pairs.
 
 use std::cell::RefCell;
+use std::ops::ControlFlow;
 
-use super::dispatch::Offer;
 use super::{Kernels, same_dim};
-use crate::accelerator::{Accelerator, Request};
-use crate::backend::Engine;
 use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
-use crate::sparse::all_pairs::all_pairs;
 use crate::sparse::variant::Explanation;
 use crate::types::{
     Decimal, KernelError, Measure, PairScores, Pairs, PreparedSparse, ScoredPair, Similarity, SparseBatch,
@@ -45,30 +42,20 @@ impl Kernels {
             return Err(KernelError::BadThreshold { name: "at_least", got: at_least, min, max });
         }
         self.watched(|cancellation| {
-            let options = SparseJoinOptions::new(similarity, at_least);
-            let plan = RefCell::new(None);
-            let planner = || {
-                let Engine::Simd(_) = self.engine else { return None };
-                let made =
-                    self.install(|| self.engine.plan_sparse_join(pairs, &options, at_least, cancellation))?;
-                Some(plan.borrow_mut().insert(made).expected_ns())
-            };
+            if self.accelerated.is_none() {
+                // Unlike a streamed join, this needs no other thread for a few rows.
+                return self.run_sized(pairs.size(), |engine| {
+                    engine.all_pairs(pairs, similarity, at_least, cancellation)
+                });
+            }
 
-            let on_device = |accelerator: &dyn Accelerator| {
-                self.install(|| {
-                    let _loan = cancellation.lend();
-                    accelerator.all_pairs(pairs, similarity, at_least)
-                })
-            };
-            let on_cpu = || {
-                let plan = plan.take();
-                self.run_sized(pairs.size(), |engine| match *engine {
-                    Engine::Simd(level) => all_pairs(level, pairs, similarity, at_least, plan, cancellation),
-                    _ => engine.all_pairs(pairs, similarity, at_least, cancellation),
-                })
-            };
-            let request = Request::AllPairs(pairs, similarity, at_least);
-            self.run_offer(Offer::of(&request).planned_by(&planner), on_device, on_cpu)
+            let found = RefCell::new(Vec::new());
+            let options = SparseJoinOptions::new(similarity, at_least);
+            let run = self.offer_sparse_join(pairs, &options, at_least, &|chunk| {
+                found.borrow_mut().extend(chunk);
+                ControlFlow::Continue(())
+            });
+            run.map(|_| found.into_inner())
         })
     }
 

@@ -4,7 +4,6 @@ use std::time::Instant;
 
 use super::query_slices::Lists;
 use super::{Kernels, same_dim, same_len};
-use crate::backend::Engine;
 use crate::planner::corpus::Corpus;
 use crate::planner::{Context, SearchJob};
 use crate::run::Run;
@@ -216,9 +215,6 @@ impl Kernels {
     /// For each query the `k` nearest of the rows within `threshold`, and how many rows each stage of the search left.
     /// Either limit may be absent; without both, all rows are returned.
     ///
-    /// An accelerator is used only for `k` alone, or for a threshold alone that is a [`Decimal`](crate::Decimal).
-    /// Otherwise the CPU computes, and the [`RunInfo`](crate::RunInfo) says so.
-    ///
     /// # Errors
     /// As [`search`](Self::search).
     pub fn search_with_stats<'a>(
@@ -229,16 +225,6 @@ impl Kernels {
         k: Option<usize>,
         threshold: Option<Threshold>,
     ) -> Result<(Run<Lists>, SearchStats), KernelError> {
-        let queries = queries.into();
-        if self.accelerated.is_none() && matches!(self.engine, Engine::Custom(_)) {
-            // A custom backend has a method of its own for this call.
-            check_dim(corpus.rows(), queries)?;
-            let Run { value: (mut value, stats), info } = self.run_watched(|engine, cancellation| {
-                engine.search_with_stats(corpus, queries, metric, k, threshold, cancellation)
-            })?;
-            metric.clamp_lists(&mut value);
-            return Ok((Run { value, info }, stats));
-        }
         let Run { value, info } =
             self.query(corpus, queries, &Query { k, threshold, ..Query::new(metric) })?;
         Ok((Run { value: value.nearest, info }, value.stats))
@@ -261,9 +247,12 @@ impl Kernels {
         job: &SearchJob<'_>,
     ) -> Result<Run<Answers<Neighbor>>, KernelError> {
         let start = Instant::now();
-        self.watched(|_| match self.delegated(job) {
-            Some(options) => Ok(self.delegate(corpus, job, &options)),
-            None => self.ran(job.run(), start).transpose(),
+        self.watched(|_| {
+            if self.is_delegated(job) {
+                Ok(self.delegate(corpus, job))
+            } else {
+                self.ran(job.run(), start).transpose()
+            }
         })?
     }
 }

@@ -1,5 +1,6 @@
 //! Calls on one vector or one pair. They run on the caller's thread, since a batch would cost more than their work.
 
+use crate::planner::corpus::Corpus;
 use std::sync::{Arc, OnceLock};
 
 use super::{Kernels, same_dim};
@@ -7,8 +8,8 @@ use crate::backend::{Engine, Lookup};
 use crate::exact::{FloatPair, PositionCounts, SquaredNorm, classify, cosine_score};
 use crate::types::sparse::sparse_score::{cosine_of, intersect, jaccard};
 use crate::types::{
-    Codebook, ConflictClass, DenseView, KernelError, KeyRelation, Metric, Neighbor, Rule, SparseVec,
-    Thresholds, Wanted,
+    Codebook, ConflictClass, DenseView, KernelError, KeyRelation, Metric, Neighbor, Query, Rule, SparseVec,
+    Thresholds,
 };
 
 /// A codebook for looking up one vector at a time. [`Kernels::quantize`] is faster for many at once.
@@ -63,7 +64,10 @@ impl CodebookLookup {
         let mut found = filter.as_ref().and_then(|filter| filter.nearest(vector));
         if found.is_none() {
             let query = DenseView::new(vector, 1, vector.len())?;
-            let searched = kernels.search(book.view(), query, book.metric(), Wanted::Top(1))?.value;
+            let searched = kernels
+                .query(&Corpus::unpacked(book.view()), query, &Query::new(book.metric()).top(1))?
+                .value
+                .nearest;
             found = searched.iter().flatten().next().map(|entry| entry.row);
         }
         Ok(found.map(|row| Neighbor { row, score: score(scored_by, vector, book.view().row(row as usize)) }))

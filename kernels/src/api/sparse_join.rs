@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use super::Kernels;
 use super::dispatch::{LazyPlan, Offer};
 use super::join_stream::{CpuChunks, Join, JoinStream};
-use crate::accelerator::Task;
+use crate::accelerator::Request;
 use crate::exact::{ConflictInput, Cutoff};
 use crate::run::{Fallback, Run};
 use crate::sparse::join::{SparseChunks, SparseJoin, SparseJoinPlan, check_method, preparation_ns};
@@ -85,7 +85,7 @@ impl Kernels {
     }
 
     /// Passes the pairs that score `at_least` to `give`, from the accelerator, the CPU, or both in turn.
-    fn offer_sparse_join(
+    pub(super) fn offer_sparse_join(
         &self,
         pairs: &Pairs<'_>,
         options: &SparseJoinOptions,
@@ -121,6 +121,7 @@ impl Kernels {
                     similarity,
                     at_least,
                     skip_empty_rows,
+                    cancellation,
                 )
             },
             start_cpu: &start_cpu,
@@ -142,9 +143,9 @@ impl Kernels {
         if options.method.is_some() {
             return on_cpu();
         }
-        let task = Task::SparseJoin(*pairs, similarity, at_least);
+        let request = Request::SparseJoin(*pairs, similarity, at_least);
         let planner = || plan.inspect(|plan| plan.as_ref().map(SparseJoinPlan::expected_ns));
-        let offer = Offer::of_task(&task).planned_by(&planner).in_slices(Some(&stream));
+        let offer = Offer::of(&request).planned_by(&planner).in_slices(Some(&stream));
         self.run_offer(offer, |_| stream.finish_on_device(), on_cpu)
     }
 

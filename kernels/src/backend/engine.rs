@@ -1,21 +1,16 @@
-//! The one place that chooses among scalar, portable, SIMD and custom code.
-//!
-//! `operations.rs` has the methods that a custom [`Backend`] replaces. For the others, here and in `joins.rs`, it gets
-//! the built-in code of its level.
+//! The one place that chooses among scalar, portable and SIMD code.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use super::Backend;
+use crate::planner::Context;
 use crate::planner::corpus::Corpus;
-use crate::planner::{Context, SearchJob};
 use crate::platform::cpu_level::CpuLevel;
-use crate::platform::isa::Level;
+use crate::platform::isa::{Isa, Level};
+use crate::run::BackendKind;
 use crate::sparse::search::{SparseCorpus, SparseGoal};
 use crate::types::deltas::delta_panels::DeltaPanels;
 use crate::types::{
-    Cancellation, DeltaVector, KernelError, Neighbor, SearchRows, SearchSpec, SearchStats, Segment,
-    SparseBatch, Thresholds,
+    Cancellation, DeltaVector, KernelError, Neighbor, SearchRows, Segment, SparseBatch, Thresholds,
 };
 use crate::{conflict, sparse};
 
@@ -26,7 +21,6 @@ pub(crate) enum Engine {
     /// 128-bit vectors where [`CpuLevel::vectorizes`] says so, and the scalar code for the rest.
     Portable,
     Simd(Level),
-    Custom(Arc<dyn Backend>),
 }
 
 impl Engine {
@@ -39,12 +33,33 @@ impl Engine {
         }
     }
 
-    /// The level of the built-in code, if it is above the portable one.
-    pub(crate) fn simd(&self) -> Option<Level> {
+    pub(crate) const fn kind(&self) -> BackendKind {
+        match *self {
+            Self::Scalar => BackendKind::Scalar,
+            Self::Portable | Self::Simd(_) => BackendKind::Simd,
+        }
+    }
+
+    pub(crate) fn isa(&self) -> Isa {
+        match *self {
+            Self::Scalar | Self::Portable => Isa::Scalar,
+            Self::Simd(level) => level.isa(),
+        }
+    }
+
+    pub(crate) fn level(&self) -> CpuLevel {
+        match *self {
+            Self::Scalar => CpuLevel::Scalar,
+            Self::Portable => CpuLevel::Portable,
+            Self::Simd(level) => level.cpu_level(),
+        }
+    }
+
+    /// The level, if it is above the portable one.
+    pub(crate) const fn simd(&self) -> Option<Level> {
         match self {
             Self::Scalar | Self::Portable => None,
             Self::Simd(level) => Some(*level),
-            Self::Custom(backend) => Level::open(backend.level()),
         }
     }
 
@@ -52,38 +67,12 @@ impl Engine {
         match self {
             Self::Scalar | Self::Portable => Corpus::unpacked(rows),
             Self::Simd(level) => Corpus::pack(*level, rows, cancellation),
-            Self::Custom(backend) => {
-                let _loan = cancellation.lend();
-                backend.corpus(rows)
-            }
         }
     }
 
-    /// For a dense search with the built-in code, by a caller that is in its pool.
+    /// For a dense search by a caller that is in its pool.
     pub(crate) fn context<'a>(&self, cancellation: &'a Cancellation) -> Context<'a> {
-        let level = self.level();
-        let simd = self.simd();
-        // A custom backend may name a level that this machine lacks.
-        Context {
-            level: if simd.is_some() { level } else { level.min(CpuLevel::Portable) },
-            simd,
-            pool: None,
-            offload: None,
-            cancellation,
-        }
-    }
-
-    /// A search for any goal, with the row counts of each stage.
-    pub(super) fn search_to_spec(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        spec: SearchSpec<'_>,
-        cancellation: &Cancellation,
-    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        let answers =
-            SearchJob::new(self.context(cancellation), corpus.source(), queries, spec).run_unforced();
-        (answers.nearest, answers.stats)
+        Context { level: self.level(), simd: self.simd(), pool: None, offload: None, cancellation }
     }
 
     pub(crate) fn search_sparse(

@@ -139,8 +139,8 @@ impl<'a> Refiner<'a> {
     }
 
     /// The wanted ones of `candidates`, nearest first, ties by the lower row.
-    pub(crate) fn nearest(&self, mut candidates: Vec<Candidate>, goal: impl Into<Goal>) -> Vec<Neighbor> {
-        let Goal { k, threshold } = goal.into();
+    pub(crate) fn nearest(&self, mut candidates: Vec<Candidate>, goal: Goal) -> Vec<Neighbor> {
+        let Goal { k, threshold } = goal;
         let nearer = |a: &Candidate, b: &Candidate| self.compare(a, b);
         if let Some(threshold) = threshold {
             candidates.retain(|candidate| self.is_within(candidate, threshold));

@@ -63,7 +63,7 @@ fn magnitudes(values: &[f32]) -> f64 {
 mod tests {
     use super::*;
     use crate::exact::Refiner;
-    use crate::types::{DenseView, Wanted};
+    use crate::types::{DenseView, Goal};
 
     const U: f64 = f64::EPSILON / 2.0;
     const SMALL: usize = 1_000;
@@ -75,7 +75,7 @@ mod tests {
         let query = vector(first_of_query, q);
         let row = vector(1.0, x);
         let refiner = Refiner::new(metric, DenseView::new(&row, 1, row.len()).unwrap().into(), &query);
-        let score = refiner.nearest(vec![refiner.candidate(0, &mut [])], Wanted::Top(1))[0].score;
+        let score = refiner.nearest(vec![refiner.candidate(0, &mut [])], Goal::NEAREST)[0].score;
         let q = f64::from(query[1]);
         let x = f64::from(row[1]);
         let error = (score - 1.0 - exact([q * x, q * q, x * x].map(|term| term * SMALL as f64))).abs();

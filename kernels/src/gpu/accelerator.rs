@@ -1,6 +1,6 @@
 //! A device as an [`Accelerator`]. Each operation checks its shape, passes its known answers once, and runs.
 
-use super::accepts::{accepts, accepts_task};
+use super::accepts::accepts;
 use super::checks::first_use;
 use super::device::Gpu;
 use super::device::adapters::Adapter;
@@ -8,11 +8,11 @@ use super::device::link;
 use super::host_costs::host_costs;
 use super::level::host_level;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, quantize,
-    search, sparse_join,
+    check_regions, conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, quantize, search,
+    sparse_join,
 };
 use crate::accelerator::host::HostCosts;
-use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
+use crate::accelerator::{Accelerator, JoinChunks, Opened, Request};
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
@@ -21,8 +21,8 @@ use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::types::{
     Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
-    DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows,
-    Similarity, Threshold, Thresholds,
+    DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
+    Thresholds,
 };
 
 impl Accelerator for Gpu {
@@ -32,10 +32,6 @@ impl Accelerator for Gpu {
 
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback> {
         accepts(self.options().least_pairs, request)
-    }
-
-    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
-        accepts_task(self.options().least_pairs, task)
     }
 
     fn open(&self) -> Result<Opened, Fallback> {
@@ -76,14 +72,14 @@ impl Accelerator for Gpu {
         &self,
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
+        spec: SearchSpec<'_>,
+        cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
-        let cancellation = Cancellation::claim();
-        search::check_shape(self.options().least_pairs, corpus, queries, options.wanted)?;
+        search::check_shape(self.options().least_pairs, corpus, queries, spec.goal)?;
         let level = level()?;
         self.guarded(|gpu| {
             gpu.first_use().search.pass(|| first_use::search(gpu, level))?;
-            search::search(gpu, level, corpus, queries, options, &cancellation)
+            search::search(gpu, level, corpus, queries, spec, cancellation)
         })
     }
 
@@ -103,8 +99,12 @@ impl Accelerator for Gpu {
         })
     }
 
-    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
-        let cancellation = Cancellation::claim();
+    fn kmeans(
+        &self,
+        rows: DenseView<'_>,
+        options: &KMeansFitOptions<'_>,
+        cancellation: &Cancellation,
+    ) -> Result<KMeans, Fallback> {
         nearest::check_shape(
             self.options().least_pairs,
             rows.rows(),
@@ -114,19 +114,23 @@ impl Accelerator for Gpu {
         let level = level()?;
         let trained = self.guarded(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            kmeans::dense::kmeans(gpu, level, rows, options, cancellation)
+            kmeans::dense::kmeans(gpu, level, rows, options, cancellation.clone())
         })?;
         // Invalid input is for the CPU to report.
         trained.map_err(|_| Fallback::NoVersion)
     }
 
-    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        let cancellation = Cancellation::claim();
-        self.accepts_task(&Task::Quantize(book, rows))?;
+    fn quantize(
+        &self,
+        book: &Codebook,
+        rows: DenseView<'_>,
+        cancellation: &Cancellation,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.accepts(&Request::Quantize(book, rows))?;
         let level = level()?;
         self.guarded(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize(gpu, level, book, rows, &cancellation)
+            quantize::quantize(gpu, level, book, rows, cancellation)
         })
     }
 
@@ -136,7 +140,7 @@ impl Accelerator for Gpu {
         deltas: &DeltaBatch,
         metric: Metric,
     ) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        self.accepts_task(&Task::QuantizeDeltas(book, deltas))?;
+        self.accepts(&Request::QuantizeDeltas(book, deltas))?;
         let level = level()?;
         self.guarded(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
@@ -145,24 +149,10 @@ impl Accelerator for Gpu {
     }
 
     fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
-        self.accepts_task(&Task::Int8Quantize(rows))?;
+        self.accepts(&Request::Int8Quantize(rows))?;
         self.guarded(|gpu| {
             gpu.first_use().int8.pass(|| first_use::int8(gpu))?;
             int8::quantize(gpu, rows, mode)
-        })
-    }
-
-    fn all_pairs(
-        &self,
-        pairs: &Pairs<'_>,
-        similarity: Similarity,
-        at_least: Decimal,
-    ) -> Result<Vec<ScoredPair>, Fallback> {
-        let cancellation = Cancellation::claim();
-        sparse_join::check_shape(self.options().least_pairs, pairs, similarity, at_least)?;
-        self.guarded(|gpu| {
-            first_use::pair_lists(gpu, similarity)?;
-            all_pairs::all_pairs(gpu, pairs, similarity, at_least, &cancellation)
         })
     }
 
@@ -172,14 +162,14 @@ impl Accelerator for Gpu {
         similarity: Similarity,
         at_least: Decimal,
         skip_empty_rows: bool,
+        cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
         sparse_join::check_shape(self.options().least_pairs, pairs, similarity, at_least)?;
-        let cancellation = Cancellation::claim();
         let mut join = self.guarded(|gpu| {
             first_use::pair_lists(gpu, similarity)?;
             sparse_join::DeviceSparseJoin::new(self, pairs, similarity, at_least, skip_empty_rows)
         })?;
-        let next_chunk = move || self.guarded(|_| join.next_chunk(&cancellation)).transpose();
+        let next_chunk = move || self.guarded(|_| join.next_chunk(cancellation)).transpose();
         Ok(Box::new(std::iter::from_fn(next_chunk)))
     }
 
@@ -188,9 +178,9 @@ impl Accelerator for Gpu {
         pairs: DensePairs<'a>,
         metric: Metric,
         threshold: Threshold,
+        cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        let cancellation = Cancellation::claim();
-        self.accepts_task(&Task::DenseJoin(pairs))?;
+        self.accepts(&Request::DenseJoin(pairs))?;
         let level = level()?;
         let mut join = self.guarded(|gpu| {
             if pairs.is_by_magnitude {
@@ -200,16 +190,8 @@ impl Accelerator for Gpu {
             }
             dense_join::DeviceDenseJoin::new(self, level, pairs.for_metric(metric), metric, threshold)
         })?;
-        let next_chunk = move || self.guarded(|_| join.next_chunk(&cancellation)).transpose();
+        let next_chunk = move || self.guarded(|_| join.next_chunk(cancellation)).transpose();
         Ok(Box::new(std::iter::from_fn(next_chunk)))
-    }
-
-    fn dense_join_by_magnitude<'a>(
-        &'a self,
-        rows: SearchRows<'a>,
-        threshold: Threshold,
-    ) -> Result<JoinChunks<'a>, Fallback> {
-        self.dense_join(DensePairs::by_magnitude(rows), Metric::Cosine, threshold)
     }
 
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {

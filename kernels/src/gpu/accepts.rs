@@ -1,7 +1,7 @@
 //! Decides from shapes alone, without opening the device, which requests it supports.
 
 use super::{conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, search, sparse_join};
-use crate::accelerator::{Request, Task};
+use crate::accelerator::Request;
 use crate::run::Fallback;
 
 /// Checks that the device supports these inputs, and that they have at least `least_pairs` pairs.
@@ -9,40 +9,35 @@ pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fal
     match *request {
         Request::ConflictMatrices(inputs, _) => conflict_matrix::for_gpu(least_pairs, inputs).map(drop),
         Request::CosineConflicts(rows, _) => cosine_classes::for_gpu(least_pairs, rows).map(drop),
-        Request::Search(corpus, queries, options) => {
-            search::check_shape(least_pairs, corpus, queries, options.wanted)
+        Request::Search(corpus, queries, spec) => {
+            search::check_shape(least_pairs, corpus, queries, spec.goal)
         }
         Request::KMeansCodes(codes, dim, options) => {
             kmeans::check_shape(least_pairs, codes.len() / (dim as usize).max(1), options.k)
         }
-        Request::AllPairs(pairs, similarity, at_least) => {
-            sparse_join::check_shape(least_pairs, pairs, similarity, at_least)
-        }
-    }
-}
-
-/// The same for a task.
-pub(super) fn accepts_task(least_pairs: u64, task: &Task<'_>) -> Result<(), Fallback> {
-    match *task {
-        Task::Int8Quantize(rows) => int8::check_shape(least_pairs, rows),
+        Request::Int8Quantize(rows) => int8::check_shape(least_pairs, rows),
         // Dimensions that differ are for the CPU to report.
-        Task::Quantize(book, rows) if book.dim() != rows.dim() => Err(Fallback::NoVersion),
-        Task::QuantizeDeltas(book, deltas) if book.dim() != deltas.dim() => Err(Fallback::NoVersion),
-        Task::Quantize(book, rows) => nearest::check_shape(least_pairs, rows.rows(), book.len(), rows.dim()),
+        Request::Quantize(book, rows) if book.dim() != rows.dim() => Err(Fallback::NoVersion),
+        Request::QuantizeDeltas(book, deltas) if book.dim() != deltas.dim() => Err(Fallback::NoVersion),
+        Request::Quantize(book, rows) => {
+            nearest::check_shape(least_pairs, rows.rows(), book.len(), rows.dim())
+        }
         // No minimum: a block has one delta, and a node that is told to use the GPU computes its code there.
-        Task::QuantizeDeltas(book, deltas) => {
+        Request::QuantizeDeltas(book, deltas) => {
             nearest::check_shape(0, deltas.rows(), book.len(), deltas.dim() as usize)
         }
-        Task::KMeans { rows, dim, k, .. } => nearest::check_shape(least_pairs, rows, k.min(rows), dim),
-        Task::SparseJoin(pairs, similarity, at_least) => {
+        Request::KMeans { rows, dim, k, .. } => nearest::check_shape(least_pairs, rows, k.min(rows), dim),
+        Request::SparseJoin(pairs, similarity, at_least) => {
             sparse_join::check_shape(least_pairs, &pairs, similarity, at_least)
         }
-        Task::DenseJoin(pairs) => dense_join::check_shape(least_pairs, pairs),
-        Task::CheckRegions { checks, .. } if checks.iter().any(|(_, region)| region.codebook().is_some()) => {
+        Request::DenseJoin(pairs) => dense_join::check_shape(least_pairs, pairs),
+        Request::CheckRegions { checks, .. }
+            if checks.iter().any(|(_, region)| region.codebook().is_some()) =>
+        {
             Ok(())
         }
-        Task::CheckRegions { .. } => Err(Fallback::NoVersion),
-        Task::ConflictWindow { pairs, dim, .. } => {
+        Request::CheckRegions { .. } => Err(Fallback::NoVersion),
+        Request::ConflictWindow { pairs, dim, .. } => {
             conflict_matrix::check_shape(least_pairs, pairs as u64, dim)
         }
     }

@@ -3,22 +3,22 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use super::accepts::{accepts, accepts_task};
+use super::accepts::accepts;
 use super::device::adapters::{AdapterKind, adapters, are_drivers_inherited};
 use super::device::options::Options;
 use super::device::{Gpu, OpenError};
 use super::host_costs::host_costs;
 use crate::accelerator::host::HostCosts;
-use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
+use crate::accelerator::{Accelerator, JoinChunks, Opened, Request};
 use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::planner::corpus::Corpus;
 use crate::run::Fallback;
 use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView,
-    Int8Mode, Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Threshold, Thresholds,
+    Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
+    DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
+    Thresholds,
 };
 
 /// Name of the environment variable that, set to `1`, lets [`LazyGpu`] open an adapter that computes on the CPU.
@@ -100,10 +100,6 @@ impl Accelerator for LazyGpu {
         accepts(self.options.least_pairs, request)
     }
 
-    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
-        accepts_task(self.options.least_pairs, task)
-    }
-
     fn open(&self) -> Result<Opened, Fallback> {
         // No `get_or_init`: opening uses the pool's threads, which meanwhile may run another request up to here.
         if self.gpu.get().is_none() {
@@ -141,9 +137,10 @@ impl Accelerator for LazyGpu {
         &self,
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
+        spec: SearchSpec<'_>,
+        cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
-        self.gpu()?.search(corpus, queries, options)
+        self.gpu()?.search(corpus, queries, spec, cancellation)
     }
 
     fn kmeans_codes(
@@ -155,12 +152,22 @@ impl Accelerator for LazyGpu {
         self.gpu()?.kmeans_codes(codes, dim, options)
     }
 
-    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
-        self.gpu()?.kmeans(rows, options)
+    fn kmeans(
+        &self,
+        rows: DenseView<'_>,
+        options: &KMeansFitOptions<'_>,
+        cancellation: &Cancellation,
+    ) -> Result<KMeans, Fallback> {
+        self.gpu()?.kmeans(rows, options, cancellation)
     }
 
-    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        self.gpu()?.quantize(book, rows)
+    fn quantize(
+        &self,
+        book: &Codebook,
+        rows: DenseView<'_>,
+        cancellation: &Cancellation,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.gpu()?.quantize(book, rows, cancellation)
     }
 
     fn quantize_deltas(
@@ -176,23 +183,15 @@ impl Accelerator for LazyGpu {
         self.gpu()?.int8_quantize(rows, mode)
     }
 
-    fn all_pairs(
-        &self,
-        pairs: &Pairs<'_>,
-        similarity: Similarity,
-        at_least: Decimal,
-    ) -> Result<Vec<ScoredPair>, Fallback> {
-        self.gpu()?.all_pairs(pairs, similarity, at_least)
-    }
-
     fn sparse_join<'a>(
         &'a self,
         pairs: &Pairs<'a>,
         similarity: Similarity,
         at_least: Decimal,
         skip_empty_rows: bool,
+        cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        self.gpu()?.sparse_join(pairs, similarity, at_least, skip_empty_rows)
+        self.gpu()?.sparse_join(pairs, similarity, at_least, skip_empty_rows, cancellation)
     }
 
     fn dense_join<'a>(
@@ -200,16 +199,9 @@ impl Accelerator for LazyGpu {
         pairs: DensePairs<'a>,
         metric: Metric,
         threshold: Threshold,
+        cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
-        self.gpu()?.dense_join(pairs, metric, threshold)
-    }
-
-    fn dense_join_by_magnitude<'a>(
-        &'a self,
-        rows: SearchRows<'a>,
-        threshold: Threshold,
-    ) -> Result<JoinChunks<'a>, Fallback> {
-        self.gpu()?.dense_join_by_magnitude(rows, threshold)
+        self.gpu()?.dense_join(pairs, metric, threshold, cancellation)
     }
 
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {

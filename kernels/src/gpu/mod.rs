@@ -48,7 +48,7 @@
 //! |---|---|---|---|
 //! | `conflict_matrix`, `cosine_classes` | `coded_rows`, `resident_rows` | `candidates`, `pair_blocks` | `checksum` |
 //! | `conflict_matrix`, verified | the same | `verified` | `verifier` |
-//! | `dense_join`, `sparse_join`, `all_pairs`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
+//! | `dense_join`, `sparse_join`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
 //! | `search` | `search::coded` | `search::scan` | `tile_rows` |
 //! | `quantize`, `kmeans::dense` | `nearest::coded` | `nearest` | `tile_rows`, a `secret` sample |
 //! | `kmeans` on codes | `tile_rows` | none | the same |
@@ -60,7 +60,6 @@
 
 mod accelerator;
 mod accepts;
-mod all_pairs;
 mod candidates;
 mod check_regions;
 mod checks;

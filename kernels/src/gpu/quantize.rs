@@ -10,8 +10,8 @@ use crate::planner::corpus::Corpus;
 use crate::planner::{Context, SearchJob};
 use crate::platform::isa::Level;
 use crate::types::{
-    Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions,
-    SearchRows, Wanted,
+    Cancellation, Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchRows,
+    SearchSpec,
 };
 
 /// The nearest entry of each row: the same answer as on the CPU, unless the call is cancelled.
@@ -41,9 +41,9 @@ pub(super) fn quantize(
 
     // Rank the candidates exactly.
     let corpus = Corpus::unpacked(book.view());
-    let options = SearchOptions::new(book.metric(), Wanted::Top(1));
-    let found = SearchJob::new(Context::of(level), corpus.source(), rows.into(), (&options).into())
-        .among(level, &candidates);
+    let spec = SearchSpec::new(book.metric(), Some(1), None);
+    let found =
+        SearchJob::new(Context::of(level), corpus.source(), rows.into(), spec).among(level, &candidates);
     let mut found: Vec<_> = found.iter().map(|nearest| nearest.first().copied()).collect();
 
     // Rows with too many candidates have no list.

@@ -16,8 +16,8 @@ use crate::planner::{Preparation, SearchJob, SearchSource, costs};
 use crate::platform::pool::map_tasks;
 use crate::run::{Run, RunInfo};
 use crate::types::{
-    Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchOptions,
-    SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
+    Answers, DenseView, Filter, Goal, KernelError, Metric, Neighbor, Query, RowMask, SearchRows, SearchSpec,
+    SearchStats, Threshold, Wanted,
 };
 
 /// By segment, the rows that a search may return; `None` for all its rows.
@@ -177,7 +177,8 @@ impl Index {
         wanted: Wanted,
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
+        let Goal { k, threshold } = wanted.into();
+        let spec = SearchSpec::new(metric, k, threshold);
         let masks = self.segments.list.iter().map(|segment| Some(Cow::Owned(segment.passing(&mut filter))));
         let masks: Vec<_> = masks.collect();
         Ok(self.exact(kernels, queries.into(), spec, &masks)?.map(|answers| answers.nearest))

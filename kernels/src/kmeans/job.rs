@@ -5,14 +5,12 @@ use std::ops::Range;
 use super::predict::Predictor;
 use super::sparse::{SparsePoints, SparsePredictor};
 use super::{
-    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
-    KMeansRows, PointRows, fit, for_metric, memory, random_rows, simd,
+    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, PointRows,
+    fit, for_metric, memory, random_rows, simd,
 };
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
-use crate::types::{
-    Cancellation, Codebook, DenseView, KernelError, MemoryBudget, Metric, SearchRows, SparseBatch,
-};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows, SparseBatch};
 
 /// Dense rows that a prediction prepares at a time if there is no SIMD level, which bounds its copies.
 const BATCH: usize = 1 << 16;
@@ -274,42 +272,4 @@ impl<'a> KMeansJob<'a> {
         let points = DensePoints::new(rows, self.metric)?.weighted(weights).covering(&self.centroids);
         work(&*simd::points(self.level, points, self.cancellation))
     }
-}
-
-/// For `Cosine`, trains on the rows that have a direction; the others belong to the first centroid, as ties do.
-pub(crate) fn on_directions<E: From<KernelError>>(
-    level: Option<Level>,
-    rows: DenseView<'_>,
-    metric: Metric,
-    train: impl FnOnce(PointRows<'_>) -> Result<KMeans, E>,
-) -> Result<KMeans, E> {
-    let has_direction = |row: usize| rows.row(row).iter().any(|&x| x != 0.0);
-    if metric != Metric::Cosine || rows.dim() == 0 || (0..rows.rows()).all(has_direction) {
-        return train(PointRows::new(level, rows.into()));
-    }
-
-    MemoryBudget::NONE.require_address_space("k-means", rows.rows() * size_of::<usize>())?;
-    let mut kept = Vec::with_capacity(rows.rows());
-    kept.extend((0..rows.rows()).filter(|&row| has_direction(row)));
-
-    let mut trained = train(PointRows::listed(level, rows.into(), &kept))?;
-    if !trained.codebook.is_empty() {
-        let labels = std::mem::replace(&mut trained.assignments, vec![0; rows.rows()]);
-        for (&row, label) in kept.iter().zip(labels) {
-            trained.assignments[row] = label;
-        }
-        trained.inertia += (rows.rows() - kept.len()) as f64;
-    }
-    Ok(trained)
-}
-
-/// One run of k-means++ and Lloyd's iteration on the CPU, in which all rows take part without weights.
-pub(crate) fn train_dense(
-    level: CpuLevel,
-    rows: PointRows<'_>,
-    options: &KMeansOptions,
-    cancellation: &Cancellation,
-) -> Result<KMeans, KernelError> {
-    let points = simd::points(level, DensePoints::new(rows, options.metric)?, cancellation);
-    fit(&*points, rows.dim(), &options.into(), &[])
 }

@@ -61,7 +61,7 @@ pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, tr
 pub use codes::{KMeansCodes, KMeansCodesOptions};
 pub(crate) use dense::DensePoints;
 pub(crate) use fit::{CentroidStorage, fit, random_rows};
-pub(crate) use job::{KMeansJob, on_directions, train_dense};
+pub(crate) use job::KMeansJob;
 #[cfg(feature = "gpu")]
 pub(crate) use lloyd::relabel;
 pub(crate) use lloyd::{ExhaustiveRounds, Move, Rounds};

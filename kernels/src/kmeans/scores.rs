@@ -89,7 +89,7 @@ mod tests {
 
     use super::*;
     use crate::exact::Refiner;
-    use crate::types::Wanted;
+    use crate::types::Goal;
 
     proptest! {
         #[test]
@@ -110,7 +110,7 @@ mod tests {
                 let pairs: [_; 16] = std::array::from_fn(|lane| (rows[lane / 4], rows[lane % 4]));
                 let expected = pairs.map(|(query, row)| {
                     let refiner = Refiner::new(metric, DenseView::new(row, 1, dim).unwrap().into(), query);
-                    refiner.nearest(vec![refiner.candidate(0, &mut [])], Wanted::Top(1))[0].score.to_bits()
+                    refiner.nearest(vec![refiner.candidate(0, &mut [])], Goal::NEAREST)[0].score.to_bits()
                 });
                 for level in Level::all() {
                     let (values, labels) = (pairs.map(|pair| pair.0).concat(), &[0, 1, 2, 3].repeat(4));

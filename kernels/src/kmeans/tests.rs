@@ -3,7 +3,6 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::backend::Engine;
 use crate::kmeans::{reference, simd};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
@@ -21,15 +20,19 @@ fn at_every_level<T: Send>(by_level: impl Fn(Level) -> T + Sync) -> Vec<(CpuLeve
     results
 }
 
+fn train(level: CpuLevel, rows: DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError> {
+    KMeansJob::new(level, Cancellation::NONE, rows.into(), options.metric, None)?
+        .fit(&options.into(), KMeansJob::train)
+}
+
 /// The result of the oracle, after checking that every other way gives the same bytes.
 fn kmeans(data: &[f32], dim: usize, options: KMeansOptions) -> KMeans {
     let view = DenseView::new(data, data.len() / dim, dim).unwrap();
-    let oracle = Engine::Scalar.kmeans(view, &options, Cancellation::NONE).unwrap();
+    let oracle = train(CpuLevel::Scalar, view, &options).unwrap();
     let bits =
         |result: &KMeans| -> Vec<u32> { result.codebook.centroids().iter().map(|c| c.to_bits()).collect() };
-    let mut results =
-        at_every_level(|level| Engine::Simd(level).kmeans(view, &options, Cancellation::NONE).unwrap());
-    let portable = Engine::Portable.kmeans(view, &options, Cancellation::NONE).unwrap();
+    let mut results = at_every_level(|level| train(level.cpu_level(), view, &options).unwrap());
+    let portable = train(CpuLevel::Portable, view, &options).unwrap();
     results.push((CpuLevel::Portable, rayon::current_num_threads(), portable));
     for (isa, threads, result) in results {
         assert_eq!(bits(&result), bits(&oracle), "{isa}, {threads} threads");
@@ -170,8 +173,8 @@ fn refuses_what_it_cannot_cluster() {
     let view = DenseView::new(&[1.0], 1, 1).unwrap();
     let dot = options(1, Metric::Dot);
     let unsupported = KernelError::UnsupportedMetric { operation: "kmeans", got: Metric::Dot };
-    assert_eq!(Engine::Scalar.kmeans(view, &dot, Cancellation::NONE), Err(unsupported.clone()));
-    for (_, _, result) in at_every_level(|level| Engine::Simd(level).kmeans(view, &dot, Cancellation::NONE)) {
+    assert_eq!(train(CpuLevel::Scalar, view, &dot), Err(unsupported.clone()));
+    for (_, _, result) in at_every_level(|level| train(level.cpu_level(), view, &dot)) {
         assert_eq!(result, Err(unsupported.clone()));
     }
     let refuse = |codes: &[i8], dim, options: KMeansCodesOptions| {
@@ -272,13 +275,8 @@ fn strides_are_skipped() {
     let view = DenseView::with_stride(&data, 50, 5, 8).unwrap();
     let dense: Vec<f32> = view.iter().flatten().copied().collect();
     let expected = kmeans(&dense, 5, options(4, Metric::L2));
-    assert_eq!(
-        Engine::Scalar.kmeans(view, &options(4, Metric::L2), Cancellation::NONE),
-        Ok(expected.clone())
-    );
-    for (_, _, result) in
-        at_every_level(|level| Engine::Simd(level).kmeans(view, &options(4, Metric::L2), Cancellation::NONE))
-    {
+    assert_eq!(train(CpuLevel::Scalar, view, &options(4, Metric::L2)), Ok(expected.clone()));
+    for (_, _, result) in at_every_level(|level| train(level.cpu_level(), view, &options(4, Metric::L2))) {
         assert_eq!(result, Ok(expected.clone()));
     }
 }

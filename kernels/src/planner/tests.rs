@@ -12,8 +12,8 @@ use crate::dense;
 use crate::dense::search::float::portable;
 use crate::platform::isa::Level;
 use crate::types::{
-    Answers, Cancellation, Decimal, DenseView, Metric, Neighbor, SearchMethod, SearchOptions, SearchRows,
-    SearchSpec, Wanted,
+    Answers, Cancellation, Decimal, DenseView, Goal, Metric, Neighbor, SearchMethod, SearchOptions,
+    SearchRows, SearchSpec, Wanted,
 };
 
 mod hard;
@@ -61,7 +61,8 @@ fn agreed_in(
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
-    let spec = options.into();
+    let Goal { k, threshold } = options.wanted.into();
+    let spec = SearchSpec { only: options.only, ..SearchSpec::new(options.metric, k, threshold) };
     let cancellation = Cancellation::NONE;
     let expected = reference(corpus, queries, spec);
     let (mut portable, _) = portable::search(corpus, queries, spec, cancellation);

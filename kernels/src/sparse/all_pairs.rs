@@ -4,17 +4,16 @@ use super::join::{SparseJoin, SparseJoinPlan};
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, Decimal, Pairs, ScoredPair, Similarity, SparseJoinOptions};
 
-/// The pairs whose score is `at_least`, ascending. It makes a `plan` unless the caller has.
+/// The pairs whose score is `at_least`, ascending.
 pub(crate) fn all_pairs<'a>(
     level: Level,
     pairs: &'a Pairs<'a>,
     similarity: Similarity,
     at_least: Decimal,
-    plan: Option<SparseJoinPlan<'a>>,
     cancellation: &'a Cancellation,
 ) -> Vec<ScoredPair> {
     let options = SparseJoinOptions::new(similarity, at_least);
-    let plan = plan.unwrap_or_else(|| SparseJoinPlan::new(level, pairs, &options, at_least, cancellation));
+    let plan = SparseJoinPlan::new(level, pairs, &options, at_least, cancellation);
     let mut join = SparseJoin::new(level, pairs, &options, at_least, plan, cancellation);
     join.run(&mut (0..join.tasks()), usize::MAX)
 }

@@ -1,6 +1,5 @@
 //! Cancellation and progress: the caller holds a [`Control`], and a call's loops read it through a [`Cancellation`].
 
-use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -191,25 +190,18 @@ impl Control {
 /// A call's view of its control and of its memory budget. The default has neither.
 ///
 /// A loop that sees [`is_cancelled`](Self::is_cancelled) skips its remaining work and returns anything. The flag is
-/// never cleared, so the [`check`](Self::check) after the call discards that result. Nothing partial may be cached.
+/// never cleared, so the check after the call discards that result. Nothing partial may be cached.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Cancellation {
+pub struct Cancellation {
     control: Option<Control>,
     reports_progress: bool,
     pub(crate) budget: MemoryBudget,
 }
 
-thread_local! {
-    static LENT: Cell<Cancellation> = const { Cell::new(Cancellation::new()) };
-}
-
 impl Cancellation {
     /// For work that must run to its end, or that is a part of a call and must not restart its progress.
-    pub(crate) const NONE: &Self = &Self::new();
-
-    const fn new() -> Self {
-        Self { control: None, reports_progress: false, budget: MemoryBudget::NONE }
-    }
+    pub(crate) const NONE: &Self =
+        &Self { control: None, reports_progress: false, budget: MemoryBudget::NONE };
 
     pub(crate) fn of(control: &Control) -> Self {
         Self { control: Some(control.clone()), reports_progress: true, budget: MemoryBudget::NONE }
@@ -237,7 +229,8 @@ impl Cancellation {
 
     /// One relaxed load. Ask at least every few milliseconds of work.
     #[inline]
-    pub(crate) fn is_cancelled(&self) -> bool {
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
         self.control.as_ref().is_some_and(Control::is_cancelled)
     }
 
@@ -284,34 +277,6 @@ impl Cancellation {
             control.finish();
         }
         Ok(())
-    }
-
-    /// Passes it to a method of a custom [`Backend`](crate::Backend) or of an accelerator, which has no
-    /// parameter for it, until the result is dropped.
-    ///
-    /// The method must [`claim`](Self::claim) it before it starts parallel work: a waiting pool thread runs the jobs of
-    /// other calls, and they must not find it.
-    #[must_use]
-    pub(crate) fn lend(&self) -> Option<impl Drop> {
-        /// Takes the cancellation back from a backend that did not claim it, even one that panics.
-        struct Loan;
-        impl Drop for Loan {
-            fn drop(&mut self) {
-                LENT.take();
-            }
-        }
-
-        if self.control.is_some() || self.budget.is_set() {
-            LENT.set(self.clone());
-            Some(Loan)
-        } else {
-            None
-        }
-    }
-
-    /// The one that was [lent](Self::lend) to this call, or one that is never cancelled.
-    pub(crate) fn claim() -> Self {
-        LENT.take()
     }
 }
 

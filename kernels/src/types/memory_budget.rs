@@ -37,10 +37,6 @@ impl MemoryBudget {
         Self(Some(available))
     }
 
-    pub(crate) const fn is_set(self) -> bool {
-        self.0.is_some()
-    }
-
     fn available(self) -> AvailableMemory {
         self.0.map_or(AvailableMemory::UNLIMITED, |available| available())
     }

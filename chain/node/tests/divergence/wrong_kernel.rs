@@ -8,8 +8,8 @@ use std::sync::Arc;
 use tensor_cluster::Timing;
 use tensor_cluster::ticket::Ticket;
 use tensor_kernels::{
-    Accelerator, Backend, ConflictInput, ConflictList, Decimal, Fallback, Kernels, Opened, Request,
-    ScalarBackend, Thresholds, ThresholdsBuilder,
+    Accelerator, ConflictInput, ConflictList, Decimal, Fallback, Kernels, Opened, Request, Thresholds,
+    ThresholdsBuilder,
 };
 use tensor_node::http::{HealthLimits, Token};
 use tensor_node::node::{Node, NodeOptions};
@@ -38,7 +38,11 @@ impl Accelerator for Wrong {
     }
 
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback> {
-        if matches!(request, Request::ConflictMatrices(..)) { Ok(()) } else { Err(Fallback::NoVersion) }
+        if matches!(request, Request::ConflictMatrices(..) | Request::ConflictWindow { .. }) {
+            Ok(())
+        } else {
+            Err(Fallback::NoVersion)
+        }
     }
 
     fn open(&self) -> Result<Opened, Fallback> {
@@ -54,7 +58,7 @@ impl Accelerator for Wrong {
         let lenient =
             ThresholdsBuilder { conflict: most(9_900), structural: most(10_000), ..Default::default() };
         let lenient = lenient.build().unwrap();
-        Ok(inputs.iter().map(|input| ScalarBackend.conflict_matrix(input, &lenient)).collect())
+        Ok(Kernels::scalar().unwrap().conflict_matrices(inputs, &lenient).value)
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod cleaning;
 mod files;
+mod gpu;
 mod index;
 mod kmeans;
 mod matching;

@@ -67,7 +67,7 @@ impl Measurement<'_> {
                 self.processors.on_cpu(request);
                 Ok(())
             })?;
-            let workload = Workload::of(request);
+            let workload = workload_of(request)?;
             let planned = self.processors.install(|| cpu.planned_ns(request));
             Ok((planned.map_or(workload, |ns| workload.planned(cpu.level(), ns)).work.cpu, seconds))
         })
@@ -96,7 +96,7 @@ impl Measurement<'_> {
         let mut runs = Vec::new();
         for sample in Sample::FOR_HOST.into_iter().rev() {
             let run = self.with_sample(sample, |request| {
-                if Workload::of(request).work.gpu / rate > MAX_HIDING_ARITHMETIC_S {
+                if workload_of(request)?.work.gpu / rate > MAX_HIDING_ARITHMETIC_S {
                     return Ok(None);
                 }
                 let (workload, seconds) = self.time_on_device(request, rate)?;
@@ -112,7 +112,7 @@ impl Measurement<'_> {
     fn time_on_device(&self, request: &Request<'_>, rate: f64) -> Result<(Workload, f64), Fallback> {
         let seconds = self.best_of_two(|| self.processors.on_device(request))?;
         // After the runs: the second one did not send again what stays on the device.
-        let workload = Workload::of(request);
+        let workload = workload_of(request)?;
         let known_s = workload.work.transfer_time(&self.link).as_secs_f64()
             + workload.work.gpu / rate
             + self.host.seconds_without_items(&workload);
@@ -159,4 +159,9 @@ impl Measurement<'_> {
             Err(_) => Err(Fallback::Refused),
         }
     }
+}
+
+/// Every sample has one.
+fn workload_of(request: &Request<'_>) -> Result<Workload, Fallback> {
+    Workload::of(request).ok_or(Fallback::NoVersion)
 }

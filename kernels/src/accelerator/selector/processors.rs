@@ -1,4 +1,4 @@
-//! The two sides that a selector measures, and how each runs a [`Request`].
+//! The two sides that a selector measures, and how each runs the [`Request`] of a [sample](super::samples).
 
 use std::time::Duration;
 
@@ -60,15 +60,18 @@ impl Processors<'_> {
             Request::CosineConflicts(rows, thresholds) => {
                 accelerator.cosine_conflicts(rows, thresholds).map(drop)
             }
-            Request::Search(corpus, queries, options) => {
-                accelerator.search(corpus, queries, options).map(drop)
+            Request::Search(corpus, queries, spec) => {
+                accelerator.search(corpus, queries, spec, Cancellation::NONE).map(drop)
             }
             Request::KMeansCodes(codes, dim, options) => {
                 accelerator.kmeans_codes(codes, dim, options).map(drop)
             }
-            Request::AllPairs(pairs, similarity, at_least) => {
-                accelerator.all_pairs(pairs, similarity, at_least).map(drop)
+            Request::SparseJoin(pairs, similarity, at_least) => {
+                let mut chunks =
+                    accelerator.sparse_join(&pairs, similarity, at_least, false, Cancellation::NONE)?;
+                chunks.try_for_each(|chunk| chunk.map(drop))
             }
+            _ => Err(Fallback::NoVersion),
         })
     }
 }
@@ -85,15 +88,13 @@ impl Cpu for Engine {
     fn planned_ns(&self, request: &Request<'_>) -> Option<f64> {
         let cancellation = Cancellation::NONE;
         match *request {
-            _ if matches!(self, Self::Custom(_)) => None,
-            Request::Search(corpus, queries, options) => {
-                let job =
-                    SearchJob::new(self.context(cancellation), corpus.source(), queries, options.into());
+            Request::Search(corpus, queries, spec) => {
+                let job = SearchJob::new(self.context(cancellation), corpus.source(), queries, spec);
                 Some(job.expected_ns())
             }
-            Request::AllPairs(pairs, similarity, at_least) => {
+            Request::SparseJoin(pairs, similarity, at_least) => {
                 let options = SparseJoinOptions::new(similarity, at_least);
-                Some(self.plan_sparse_join(pairs, &options, at_least, cancellation)?.expected_ns())
+                Some(self.plan_sparse_join(&pairs, &options, at_least, cancellation)?.expected_ns())
             }
             _ => None,
         }
@@ -110,13 +111,16 @@ impl Cpu for Engine {
             Request::CosineConflicts(rows, thresholds) => {
                 drop(self.cosine_conflicts(rows, thresholds, cancellation));
             }
-            Request::Search(corpus, queries, options) => {
-                drop(self.search(corpus, queries, options, cancellation));
+            Request::Search(corpus, queries, spec) => {
+                drop(
+                    SearchJob::new(self.context(cancellation), corpus.source(), queries, spec).run_unforced(),
+                );
             }
             Request::KMeansCodes(codes, dim, options) => drop(self.kmeans_codes(codes, dim, options)),
-            Request::AllPairs(pairs, similarity, at_least) => {
-                drop(self.all_pairs(pairs, similarity, at_least, cancellation));
+            Request::SparseJoin(pairs, similarity, at_least) => {
+                drop(self.all_pairs(&pairs, similarity, at_least, cancellation));
             }
+            _ => {}
         }
     }
 }

@@ -7,8 +7,8 @@ use crate::exact::ConflictInput;
 use crate::kmeans::KMeansCodesOptions;
 use crate::run::Class;
 use crate::types::{
-    ByteView, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchOptions, Similarity,
-    SparseBatch, ThresholdsBuilder, Wanted,
+    ByteView, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchSpec, Similarity,
+    SparseBatch, ThresholdsBuilder,
 };
 
 /// Searches and k-means do not compare all rows with all, so they get this many times as many rows.
@@ -72,8 +72,8 @@ pub(super) fn with_request<T>(
             let view = ByteView::new(&codes, sample.corpus, DIM)?;
             let corpus = processors.install(|| processors.cpu.pack(view.into()));
             let queries = ByteView::new(&codes[..queries * DIM], queries, DIM)?;
-            let options = SearchOptions::new(Metric::Dot, Wanted::Top(10));
-            run(&Request::Search(&corpus, queries.into(), &options))
+            let spec = SearchSpec::new(Metric::Dot, Some(10), None);
+            run(&Request::Search(&corpus, queries.into(), spec))
         }
         Class::KMeans => {
             let options = KMeansCodesOptions { k: 64, max_iterations: 4, seed: 1, exponent: 0, epoch: 0 };
@@ -81,7 +81,7 @@ pub(super) fn with_request<T>(
         }
         Class::AllPairs => {
             let batch = deltas(rows, SPARSITY)?.to_sparse();
-            run(&Request::AllPairs(&Pairs::of(&batch), Similarity::Jaccard, HALF))
+            run(&Request::SparseJoin(Pairs::of(&batch), Similarity::Jaccard, HALF))
         }
     })
 }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::accelerator::{FOLDED_COLUMNS, Link, Request, Task, is_folded};
+use crate::accelerator::{FOLDED_COLUMNS, Link, Request, is_folded};
 use crate::conflict::check_regions::{Point, Region};
 use crate::dense::join::is_worth_rotating;
 use crate::exact::{AnyComparison, ConflictInput};
@@ -89,10 +89,10 @@ struct PairShape {
 }
 
 impl Work {
-    /// The size of a request.
+    /// The size of a request, in the class whose arithmetic is most like its own; `None` if the CPU is always faster.
     #[must_use]
-    pub fn of(request: &Request<'_>) -> Self {
-        match *request {
+    pub fn of(request: &Request<'_>) -> Option<Self> {
+        Some(match *request {
             Request::ConflictMatrices(inputs, _) => Self::conflict_matrices(inputs),
             Request::CosineConflicts(rows, _) => {
                 let (class, on_device) = match rows {
@@ -109,29 +109,22 @@ impl Work {
                 let rows = codes.len() / (dim as usize).max(1);
                 Self::kmeans(rows, options.k, dim as usize, options.max_iterations)
             }
-            Request::AllPairs(pairs, similarity, _) => Self::sparse_join(pairs, similarity),
-        }
-    }
-
-    /// The size of a task, in the class whose arithmetic is most like its own; `None` if the CPU is always faster.
-    pub(crate) fn of_task(task: &Task<'_>) -> Option<Self> {
-        match *task {
             // The CPU computes each of these codes anyway, to check the device's.
-            Task::Int8Quantize(_) | Task::QuantizeDeltas(..) => None,
-            Task::Quantize(book, rows) => Some(Self::nearest(rows.rows(), book.len(), rows.dim(), 1)),
-            Task::SparseJoin(pairs, similarity, _) => Some(Self::sparse_join(&pairs, similarity)),
-            Task::DenseJoin(pairs) => Some(Self::dense_join(pairs)),
-            Task::CheckRegions { checks, hits, misses } => {
+            Request::Int8Quantize(_) | Request::QuantizeDeltas(..) => return None,
+            Request::Quantize(book, rows) => Self::nearest(rows.rows(), book.len(), rows.dim(), 1),
+            Request::SparseJoin(pairs, similarity, _) => Self::sparse_join(&pairs, similarity),
+            Request::DenseJoin(pairs) => Self::dense_join(pairs),
+            Request::CheckRegions { checks, hits, misses } => {
                 let miss_rate = (misses as f64 + 1.0) / (hits as f64 + misses as f64 + 1.0);
-                Self::codebook_checks(checks, miss_rate)
+                Self::codebook_checks(checks, miss_rate)?
             }
-            Task::KMeans { rows, dim, k, max_iterations } => {
-                Some(Self::nearest(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS)))
+            Request::KMeans { rows, dim, k, max_iterations } => {
+                Self::nearest(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS))
             }
-            Task::ConflictWindow { pairs, rows, dim, bytes_on_device } => {
-                Some(Self::conflict_window(pairs, rows, dim).without_sending(bytes_on_device))
+            Request::ConflictWindow { pairs, rows, dim, bytes_on_device } => {
+                Self::conflict_window(pairs, rows, dim).without_sending(bytes_on_device)
             }
-        }
+        })
     }
 
     /// A typical request of this class, row count and dimension. Sparse rows use one dimension in twenty.
@@ -417,7 +410,7 @@ mod tests {
     fn a_request_is_worth_what_its_shape_is() {
         let batch = SparseBatch::view(4, &[0, 2, 4], &[0, 1, 2, 3], &[1.0; 4]).unwrap();
         let input = ConflictInput::all_pairs(Vectors::from(&batch), None).unwrap();
-        let work = Work::of(&Request::ConflictMatrices(&[input], &Thresholds::default()));
+        let work = Work::of(&Request::ConflictMatrices(&[input], &Thresholds::default())).unwrap();
         // Half of 4 · 4 / 4 meetings, and half of 2 · 2 pairs.
         assert_eq!((work.class, work.cpu, work.gpu), (Class::ConflictMatrix, 2.0 + 2.0 / 16.0, 8.0));
     }

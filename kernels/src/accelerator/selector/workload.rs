@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::listed::listed_components;
 use super::processors::Processors;
 use super::work::{ROUNDS, Work, padded};
-use crate::accelerator::{FOLDED_COLUMNS, Request, Task, is_folded};
+use crate::accelerator::{FOLDED_COLUMNS, Request, is_folded};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::planner::costs::int8_product_ns;
 use crate::platform::cpu_level::CpuLevel;
@@ -44,9 +44,14 @@ pub(super) struct HostWork {
 }
 
 impl Workload {
-    pub(crate) fn of(request: &Request<'_>) -> Self {
-        let mut workload = Self::from(Work::of(request));
+    /// `None` if the CPU is always faster.
+    pub(crate) fn of(request: &Request<'_>) -> Option<Self> {
+        let mut workload = Self::from(Work::of(request)?);
+        workload.is_guess =
+            matches!(request, Request::KMeans { .. } | Request::KMeansCodes(..) | Request::DenseJoin(_));
+
         let host = &mut workload.host;
+        host.coded = coded_components(request);
         match *request {
             Request::Search(corpus, ..) => {
                 host.corpus = components(corpus.rows().rows(), corpus.rows().dim());
@@ -60,26 +65,13 @@ impl Workload {
                 host.verified = inputs.iter().map(pairs).sum();
                 host.items = 0.0;
             }
-            Request::AllPairs(pairs, similarity, at_least) => {
-                host.coded = coded_components(&Task::SparseJoin(*pairs, similarity, at_least));
+            Request::ConflictWindow { pairs, .. } => {
+                host.verified = pairs as f64;
+                host.items = 0.0;
             }
-            Request::KMeansCodes(..) => workload.is_guess = true,
+            // These borrow the class of another operation, and do not have its items.
+            Request::Quantize(..) | Request::KMeans { .. } | Request::DenseJoin(_) => host.items = 0.0,
             _ => {}
-        }
-        workload
-    }
-
-    /// `None` if the CPU is always faster.
-    pub(crate) fn of_task(task: &Task<'_>) -> Option<Self> {
-        let mut workload = Self::from(Work::of_task(task)?);
-        workload.is_guess = matches!(task, Task::KMeans { .. } | Task::DenseJoin(_));
-        workload.host.coded = coded_components(task);
-        // Only these have the items of their class.
-        if !matches!(task, Task::SparseJoin(..) | Task::CheckRegions { .. }) {
-            workload.host.items = 0.0;
-        }
-        if let Task::ConflictWindow { pairs, .. } = *task {
-            workload.host.verified = pairs as f64;
         }
         Some(workload)
     }
@@ -133,27 +125,28 @@ fn unit_ns(class: Class, level: CpuLevel) -> f64 {
     }
 }
 
-fn coded_components(task: &Task<'_>) -> f64 {
+fn coded_components(request: &Request<'_>) -> f64 {
     let lookups = |rows: usize, entries: usize, dim: usize, rounds: usize| {
         components(rows + rounds * entries, dim) + LOOKUP_CODING * components(rows * rounds, dim)
     };
-    match *task {
-        Task::Quantize(book, rows) => lookups(rows.rows(), book.len(), rows.dim(), 1),
-        Task::KMeans { rows, dim, k, max_iterations } => {
+    match *request {
+        Request::Quantize(book, rows) => lookups(rows.rows(), book.len(), rows.dim(), 1),
+        Request::KMeans { rows, dim, k, max_iterations } => {
             lookups(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS))
         }
-        Task::DenseJoin(pairs) => JOIN_CODING * components(pairs.distinct_rows(), pairs.left.dim()),
-        Task::SparseJoin(pairs, Similarity::Cosine, _) => {
+        Request::DenseJoin(pairs) => JOIN_CODING * components(pairs.distinct_rows(), pairs.left.dim()),
+        Request::SparseJoin(pairs, Similarity::Cosine, _) => {
             let right_rows = if pairs.is_triangle() { 0 } else { pairs.right().rows() };
             let columns = if is_folded(&pairs) { FOLDED_COLUMNS } else { pairs.left().dim() as usize };
             JOIN_CODING * components(pairs.left().rows() + right_rows, columns)
         }
-        Task::CheckRegions { checks, .. } => match checks.iter().find_map(|(_, region)| region.codebook()) {
+        Request::CheckRegions { checks, .. } => match checks.iter().find_map(|(_, region)| region.codebook())
+        {
             Some(book) => components(checks.len() + book.len(), book.dim() as usize),
             None => 0.0,
         },
-        Task::ConflictWindow { rows, dim, .. } => CHECKSUM_CODING * components(rows, dim),
-        Task::SparseJoin(..) | Task::Int8Quantize(_) | Task::QuantizeDeltas(..) => 0.0,
+        Request::ConflictWindow { rows, dim, .. } => CHECKSUM_CODING * components(rows, dim),
+        _ => 0.0,
     }
 }
 

@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use crate::accelerator::selector::{Calibration, Clock, Key, Line, Rates, Selector};
-use crate::accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
+use crate::accelerator::{Accelerator, JoinChunks, Link, Opened, Request};
 use crate::api::Kernels;
+use crate::planner::SearchJob;
 use crate::planner::corpus::Corpus;
 use crate::platform::isa::Isa;
 use crate::run::{BackendKind, Class, Fallback, Run, Threads};
 use crate::types::grouping::Density;
 use crate::types::{
-    Control, Decimal, DensePairs, DenseView, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows,
-    Similarity, SparseBatch, SparseJoinOptions, Threshold, Wanted,
+    Cancellation, Control, Decimal, DensePairs, DenseView, Metric, Neighbor, Pairs, ScoredPair, SearchRows,
+    SearchSpec, Similarity, SparseBatch, SparseJoinOptions, Threshold, Wanted,
 };
 
 const ROWS: usize = 6_000;
@@ -59,10 +60,6 @@ impl Accelerator for Device {
         Ok(())
     }
 
-    fn accepts_task(&self, _: &Task<'_>) -> Result<(), Fallback> {
-        Ok(())
-    }
-
     fn open(&self) -> Result<Opened, Fallback> {
         let [adapter, driver, kernels] = [""; 3].map(str::to_owned);
         Ok(Opened { adapter, driver, kernels, link: Link { round_trip_s: 0.0, up: 1e30, down: 1e30 } })
@@ -72,10 +69,11 @@ impl Accelerator for Device {
         &self,
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
+        spec: SearchSpec<'_>,
+        _: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
         self.step()?;
-        Ok(self.cpu.search_corpus(corpus, queries, options).unwrap().value)
+        Ok(SearchJob::new(self.cpu.context(), corpus.source(), queries, spec).run_unforced().nearest)
     }
 
     fn dense_join<'a>(
@@ -83,6 +81,7 @@ impl Accelerator for Device {
         pairs: DensePairs<'a>,
         metric: Metric,
         threshold: Threshold,
+        _: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
         Ok(self.in_chunks(self.cpu.dense_join(pairs, metric, threshold).unwrap().value))
     }
@@ -93,6 +92,7 @@ impl Accelerator for Device {
         similarity: Similarity,
         at_least: Decimal,
         _: bool,
+        _: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
         Ok(self.in_chunks(self.cpu.all_pairs(pairs, similarity, at_least).unwrap().value))
     }

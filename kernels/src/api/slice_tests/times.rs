@@ -6,13 +6,13 @@ use std::ops::{ControlFlow, Range};
 
 use crate::accelerator::selector::tests::toy::{CPU_RATE, Cost, Toy};
 use crate::accelerator::selector::{Side, Slices, Workload};
-use crate::accelerator::{FIRST_CHUNK_ROWS, JoinChunks, Request, Task};
+use crate::accelerator::{FIRST_CHUNK_ROWS, JoinChunks, Request};
 use crate::api::Kernels;
 use crate::api::join_stream::{CpuChunks, Join, JoinStream};
 use crate::api::query_slices::{Lists, QuerySlices, Searcher};
 use crate::planner::corpus::Corpus;
 use crate::run::Fallback;
-use crate::types::{ByteView, Cancellation, DensePairs, Metric, SearchOptions, Wanted};
+use crate::types::{ByteView, Cancellation, DensePairs, Metric, SearchSpec};
 
 const DIM: usize = 384;
 const MAX_RATIO: f64 = 1.25;
@@ -69,7 +69,7 @@ fn a_long_join_takes_about_as_long_as_on_the_faster_side() {
     for rows in [70_000, 300_000] {
         let zeros = vec![0; rows * DIM];
         let pairs = DensePairs::of(ByteView::new(&zeros, rows, DIM).unwrap());
-        let workload = Workload::of_task(&Task::DenseJoin(pairs)).unwrap();
+        let workload = Workload::of(&Request::DenseJoin(pairs)).unwrap();
         let cost = Cost::join(rows, DIM);
 
         for case in Case::all() {
@@ -152,10 +152,10 @@ fn a_long_batch_of_queries_takes_about_as_long_as_on_the_faster_side() {
     let zeros = vec![0; ROWS * DIM];
     let first_rows = |count| ByteView::new(&zeros[..count * DIM], count, DIM).unwrap();
     let corpus = Corpus::unpacked(first_rows(ROWS));
-    let options = SearchOptions::new(Metric::Dot, Wanted::Top(10));
+    let spec = SearchSpec::new(Metric::Dot, Some(10), None);
 
     for queries in [8_000, ROWS] {
-        let workload = Workload::of(&Request::Search(&corpus, first_rows(queries).into(), &options));
+        let workload = Workload::of(&Request::Search(&corpus, first_rows(queries).into(), spec)).unwrap();
         let cost = Cost::search(ROWS, queries, DIM, false);
         for case in Case::all() {
             let search = ToySearch { case: &case, cost, queries, is_coded: Cell::new(false) };

@@ -4,13 +4,13 @@
 
 use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
-use crate::gpu::{all_pairs, dense_join, int8, kmeans, quantize, search};
+use crate::gpu::{dense_join, int8, kmeans, quantize, search, sparse_join};
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::types::{
     ByteView, Cancellation, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError,
-    Metric, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, SparseBatch, Threshold, Wanted,
+    Metric, Pairs, ScoredPair, SearchRows, SearchSpec, Similarity, SparseBatch, Threshold,
 };
 use crate::{convert, dense, sparse};
 
@@ -49,13 +49,12 @@ fn searches_agree(gpu: &Gpu, level: Level, view: SearchRows<'_>) -> Result<bool,
     let few = view.gather(0..view.rows().min(5));
     for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
         let corpus = Corpus::unpacked(view);
-        for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
-            let options = SearchOptions::new(metric, wanted);
+        for (k, threshold) in [(Some(2), None), (None, Some(Decimal::from_ten_thousandths(7_000).into()))] {
+            let spec = SearchSpec::new(metric, k, threshold);
             // Few queries have a scan of their own.
             for queries in [view, view.view_of(&few).into()] {
-                let found = search::search(gpu, level, &corpus, queries, &options, Cancellation::NONE)?;
-                let (expected, _) =
-                    dense::reference::search::search(view, queries, (&options).into(), Cancellation::NONE);
+                let found = search::search(gpu, level, &corpus, queries, spec, Cancellation::NONE)?;
+                let (expected, _) = dense::reference::search::search(view, queries, spec, Cancellation::NONE);
                 if found != expected {
                     return Ok(false);
                 }
@@ -182,7 +181,11 @@ fn pairs_agree(
     similarity: Similarity,
     at_least: Decimal,
 ) -> Result<bool, Fault> {
-    let found = all_pairs::all_pairs(gpu, pairs, similarity, at_least, Cancellation::NONE)?;
+    let mut join = sparse_join::DeviceSparseJoin::new(gpu, pairs, similarity, at_least, false)?;
+    let mut found = Vec::new();
+    while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
+        found.extend(chunk);
+    }
     let expected = sparse::reference::all_pairs::all_pairs(pairs, similarity, at_least, Cancellation::NONE);
     Ok(found == expected)
 }

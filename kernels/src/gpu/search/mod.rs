@@ -3,7 +3,7 @@
 //! 1. [`coded`] turns rows and queries into integers, and proves that no wanted row is left out. [`heads`] has the
 //!    fixed-point part of that format.
 //! 2. [`resident`] uploads the corpus, and keeps it on the device.
-//! 3. [`scan`] lists the candidates of a batch of queries, and checks the lists.
+//! 3. [`scan`] lists the candidates of a batch of queries by one [`limit`], and checks the lists.
 //! 4. The CPU ranks the candidates exactly, while the device scans for the next batch.
 //!
 //! A list that overflows is never cut short: its query is retried with a longer list, and if that overflows too, the CPU
@@ -12,12 +12,14 @@
 
 mod coded;
 mod heads;
+mod limit;
 mod resident;
 mod scan;
 
 use tensor_shaders::tile::SIDE;
 
 use self::coded::least_key;
+use self::limit::Limit;
 use self::resident::{ResidentCorpus, STRIP_TILES};
 use self::scan::DeviceScan;
 use super::device::Gpu;
@@ -28,44 +30,35 @@ use crate::planner::corpus::Corpus;
 use crate::planner::{Context, SearchJob};
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::types::{Cancellation, Neighbor, SearchOptions, SearchRows, Wanted};
+use crate::types::{Cancellation, Goal, Neighbor, SearchRows, SearchSpec};
 
 /// The greatest dimension: products stay within ±2³⁰.
 const MAX_DIMENSIONS: usize = 1 << 16;
-/// More wanted rows than these are not few beside what a strip discards.
-const MAX_WANTED: usize = 256;
 /// A corpus that is not kept is coded for one search. Meanwhile a CPU answers at least so many queries.
 const FEW_QUERIES: usize = 64;
 /// The most queries in a batch.
 const MAX_QUERIES: usize = 256;
 /// Rows from which strips are long: there are enough strips all the same.
 const MANY_ROWS: usize = 1 << 16;
-/// The least capacity of a query's list, and that of its second attempt.
-const MIN_CAPACITY: usize = 512;
+/// The capacity of a query's list in its second attempt.
 const SECOND_CAPACITY: usize = 8_000;
-/// Entries of a query's first list for each wanted row.
-const CAPACITY_PER_WANTED: usize = 16;
 
 /// Whether a search is worth a device's time.
 pub(super) fn check_shape(
     least_pairs: u64,
     corpus: &Corpus<'_>,
     queries: SearchRows<'_>,
-    wanted: Wanted,
+    goal: Goal,
 ) -> Result<(), Fallback> {
     let rows = corpus.rows();
     if rows.dim() > MAX_DIMENSIONS {
         return Err(Fallback::TooWide);
     }
-    if let Wanted::Top(k) = wanted {
-        // The floor is that of the k-th strip: with fewer of them every row is listed, and they are more than fit.
-        let must_overflow = k > strips_of(rows.rows()) && rows.rows() > capacity(wanted);
-        if k > MAX_WANTED || must_overflow {
-            return Err(Fallback::NoVersion);
-        }
+    if Limit::of(goal, rows.rows()).is_none() {
+        return Err(Fallback::NoVersion);
     }
 
-    if wanted == Wanted::Top(0) || rows.dim() == 0 {
+    if goal.k == Some(0) || rows.dim() == 0 {
         return Err(Fallback::TooFew);
     }
     let pairs = (rows.rows() * queries.rows()) as u64;
@@ -82,17 +75,19 @@ pub(super) fn search(
     level: Level,
     corpus: &Corpus<'_>,
     queries: SearchRows<'_>,
-    options: &SearchOptions<'_>,
+    spec: SearchSpec<'_>,
     cancellation: &Cancellation,
 ) -> Result<Vec<Vec<Neighbor>>, Fault> {
     let rows = corpus.rows();
-    let metric = options.metric;
-    let job = SearchJob::new(Context::of(level), corpus.source(), queries, options.into());
+    let metric = spec.metric;
+    let limit = Limit::of(spec.goal, rows.rows())
+        .ok_or_else(|| Fault::Refused("a search needs a small k or a threshold".to_owned()))?;
+    let job = SearchJob::new(Context::of(level), corpus.source(), queries, spec);
     let mut search = DeviceSearch {
         gpu,
         level,
         job,
-        options,
+        limit,
         cancellation,
         nearest: vec![Vec::new(); queries.rows()],
         cpu_queries: Vec::new(),
@@ -120,7 +115,7 @@ struct DeviceSearch<'a> {
     gpu: &'a Gpu,
     level: Level,
     job: SearchJob<'a>,
-    options: &'a SearchOptions<'a>,
+    limit: Limit,
     cancellation: &'a Cancellation,
     /// For each query the wanted ones of the rows so far.
     nearest: Vec<Vec<Neighbor>>,
@@ -131,7 +126,7 @@ struct DeviceSearch<'a> {
 impl DeviceSearch<'_> {
     /// Searches some more rows.
     fn add(&mut self, rows: &ResidentCorpus) -> Result<(), Fault> {
-        let mut scan = DeviceScan::new(self.gpu, rows, self.options, capacity(self.options.wanted))?;
+        let mut scan = DeviceScan::new(self.gpu, rows, self.job.spec, self.limit)?;
         let open =
             (0..self.nearest.len() as u32).filter(|query| self.cpu_queries.binary_search(query).is_err());
         let overflowed = self.attempt(&scan, &open.collect::<Vec<_>>(), rows.rows.len())?;
@@ -190,7 +185,7 @@ impl DeviceSearch<'_> {
         for ((query, list), found) in queries.into_iter().zip(lists).zip(found) {
             // The bounds spare rows from being scored, so those of two rows that were scored are put to the test.
             let is_bounded = |near: &Neighbor| {
-                let least = least_key(self.options.metric, near.score);
+                let least = least_key(self.job.spec.metric, near.score);
                 list.rows.iter().any(|&(row, upper)| row == near.row && f64::from(upper) >= least)
             };
             if !found.first().into_iter().chain(found.last()).all(is_bounded) {
@@ -225,14 +220,6 @@ const fn strip_tiles(rows: usize) -> usize {
 /// Strips that so many rows fill.
 const fn strips_of(rows: usize) -> usize {
     rows.div_ceil(strip_tiles(rows) * SIDE)
-}
-
-/// Rows that a query's list can hold at first.
-fn capacity(wanted: Wanted) -> usize {
-    match wanted {
-        Wanted::Top(k) => (CAPACITY_PER_WANTED * k).max(MIN_CAPACITY),
-        Wanted::Within(_) => MIN_CAPACITY,
-    }
 }
 
 #[cfg(test)]

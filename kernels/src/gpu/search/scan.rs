@@ -8,6 +8,7 @@ use wgpu::BufferUsages;
 
 use super::coded::CodedQueries;
 use super::heads::HeadSums;
+use super::limit::Limit;
 use super::resident::{Mask, ResidentCorpus, STRIP_TILES};
 use super::{MAX_QUERIES, strip_tiles};
 use crate::accelerator::host::Phase;
@@ -18,7 +19,7 @@ use crate::gpu::device::memory::Lease;
 use crate::gpu::device::rate::PRODUCT_BYTES;
 use crate::gpu::device::submit::{Dispatch, Readback};
 use crate::gpu::rows::tile_rows::{WORD_BYTES, add, multiply};
-use crate::types::{SearchOptions, SearchRows, Wanted};
+use crate::types::{SearchRows, SearchSpec};
 
 /// `list` reuses nothing that it loads, so memory limits it: one of its products costs about this many of `scan`.
 const LIST_COST: u64 = 8;
@@ -33,7 +34,8 @@ pub(super) struct DeviceScan<'a> {
     resident: &'a ResidentCorpus,
     /// Which rows of each part may be found, if not all.
     masks: Option<Vec<Mask>>,
-    options: &'a SearchOptions<'a>,
+    spec: SearchSpec<'a>,
+    limit: Limit,
     /// Rows that must be found.
     least: usize,
     /// Rows that the list of a query can hold.
@@ -54,21 +56,21 @@ impl<'a> DeviceScan<'a> {
     pub(super) fn new(
         gpu: &'a Gpu,
         resident: &'a ResidentCorpus,
-        options: &'a SearchOptions<'a>,
-        capacity: usize,
+        spec: SearchSpec<'a>,
+        limit: Limit,
     ) -> Result<Self, Fault> {
-        let masks = match options.only {
+        let masks = match spec.only {
             Some(only) => {
                 let masks = resident.parts.iter().map(|part| part.mask(gpu, only));
                 Some(masks.collect::<Result<_, _>>()?)
             }
             None => None,
         };
-        let least = match options.wanted {
-            Wanted::Top(k) => resident.rows.clone().filter(|&row| options.allows(row)).take(k).count(),
-            Wanted::Within(_) => 0,
+        let least = match limit {
+            Limit::Top(k) => resident.rows.clone().filter(|&row| spec.allows(row)).take(k).count(),
+            Limit::Within(_) => 0,
         };
-        Ok(Self { gpu, resident, masks, options, least, capacity })
+        Ok(Self { gpu, resident, masks, spec, limit, least, capacity: limit.capacity() })
     }
 
     /// The number of queries in a batch.
@@ -86,9 +88,9 @@ impl<'a> DeviceScan<'a> {
         meanwhile: impl FnOnce(),
     ) -> Result<Vec<Option<Listed>>, Fault> {
         let Self { gpu, resident, .. } = *self;
-        let SearchOptions { metric, wanted, .. } = *self.options;
-        let coded = Phase::Coding
-            .run(|| CodedQueries::new(&resident.coding, &resident.bounds, all, batch, metric, wanted));
+        let coded = Phase::Coding.run(|| {
+            CodedQueries::new(&resident.coding, &resident.bounds, all, batch, self.spec.metric, self.limit)
+        });
 
         let memory = gpu.memory();
         let storage = BufferUsages::STORAGE;
@@ -158,7 +160,7 @@ impl<'a> DeviceScan<'a> {
         let parts = 0..self.resident.parts.len();
         let mut steps: Vec<_> = parts.clone().map(|part| self.scan_step(part, queries)).collect();
 
-        if matches!(self.options.wanted, Wanted::Top(_)) {
+        if matches!(self.limit, Limit::Top(_)) {
             steps.push(Step {
                 entry: CHOOSE,
                 part: 0,
@@ -288,7 +290,7 @@ impl<'a> DeviceScan<'a> {
         let rows = &self.resident.rows;
         for &(row, _) in entries {
             let at = (row as usize).wrapping_sub(rows.start);
-            if at >= rows.len() || !self.options.allows(row as usize) || seen[at / 64] >> (at % 64) & 1 == 1 {
+            if at >= rows.len() || !self.spec.allows(row as usize) || seen[at / 64] >> (at % 64) & 1 == 1 {
                 return Err(Fault::Mismatch("a row that is not there, not allowed, or twice"));
             }
             seen[at / 64] |= 1 << (at % 64);
@@ -301,11 +303,9 @@ impl<'a> DeviceScan<'a> {
 
     /// The likely rows are those that would be wanted if the keys were exact.
     fn bounded(&self, coded: &CodedQueries, query: usize, entries: &mut [(u32, i32)]) -> Listed {
-        let likely = match self.options.wanted {
-            Wanted::Top(_) => self.least,
-            Wanted::Within(_) => {
-                entries.iter().filter(|&&(_, key)| key >= coded.queries[query].floor).count()
-            }
+        let likely = match self.limit {
+            Limit::Top(_) => self.least,
+            Limit::Within(_) => entries.iter().filter(|&&(_, key)| key >= coded.queries[query].floor).count(),
         };
         if likely < entries.len() {
             entries.select_nth_unstable_by_key(likely, |&(_, key)| std::cmp::Reverse(key));

@@ -23,9 +23,9 @@ fn a_common_mean_and_large_columns_leave_few_candidates() {
         let view = DenseView::new(&data, rows, dim).unwrap();
         let queries = DenseView::new(&data[..8 * dim], 8, dim).unwrap();
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
-            let options = &SearchOptions::new(metric, Wanted::Top(2));
+            let spec = SearchSpec::new(metric, Some(2), None);
             let resident = &ResidentCorpus::of(&gpu, level, &Corpus::unpacked(view), metric).unwrap();
-            let scan = DeviceScan::new(&gpu, resident, options, MIN_CAPACITY).unwrap();
+            let scan = DeviceScan::new(&gpu, resident, spec, Limit::Top(2)).unwrap();
             let candidates = scan.candidates(queries.into(), &Vec::from_iter(0..8), || ()).unwrap();
             let listed: usize = candidates
                 .iter()
@@ -43,7 +43,7 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
     let view = DenseView::new(&data, 300, 5).unwrap();
     let queries = DenseView::new(&data[..25], 5, 5).unwrap();
     let level = Level::open(Isa::best()).unwrap();
-    let options = SearchOptions::new(Metric::L2, Wanted::Top(4));
+    let spec = SearchSpec::new(Metric::L2, Some(4), None);
     let offset_of_last = 299 * size_of::<tensor_shaders::tile::Row>() as u64;
     type Buffer = fn(&CorpusPart) -> &Lease;
     let forgotten: [(Buffer, u64, u32); 5] = [
@@ -57,9 +57,9 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
     ];
     for (buffer, at, word) in forgotten {
         let corpus = Corpus::unpacked(view);
-        let ask = || search(&gpu, level, &corpus, queries.into(), &options, Cancellation::NONE);
+        let ask = || search(&gpu, level, &corpus, queries.into(), spec, Cancellation::NONE);
         ask().unwrap();
-        let resident = ResidentCorpus::of(&gpu, level, &corpus, options.metric).unwrap();
+        let resident = ResidentCorpus::of(&gpu, level, &corpus, spec.metric).unwrap();
         let buffer = buffer(&resident.parts[0]);
         gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
         assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");

@@ -29,7 +29,7 @@ use crate::exact::Refiner;
 use crate::exact::nearest::nearest;
 use crate::platform::isa::Level;
 use crate::simd::f32x8::Cpu;
-use crate::types::{Cancellation, DenseView, Metric, SearchSpec, Wanted};
+use crate::types::{Cancellation, DenseView, Goal, Metric, SearchSpec};
 
 /// With more candidates than this, and than a quarter of the centroids, the general search is faster.
 const MAX_CANDIDATES: usize = 16;
@@ -191,7 +191,7 @@ impl<'a> PreparedCentroids<'a> {
         }
         let refiner = Refiner::new(self.metric, self.centroids.into(), x);
         let candidates = candidates.map(|id| refiner.candidate(id, &mut [])).collect();
-        refiner.nearest(candidates, Wanted::Top(1)).first().map_or(0, |nearest| nearest.row)
+        refiner.nearest(candidates, Goal::NEAREST).first().map_or(0, |nearest| nearest.row)
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::run::Run;
-use crate::types::{ByteView, DenseView, Metric, Neighbor, SearchRows, Wanted};
+use crate::types::{ByteView, DenseView, Goal, Metric, Neighbor, SearchRows};
 
 /// How long a caller waits for others.
 const MAX_WAIT: Duration = Duration::from_millis(1);
@@ -43,7 +43,7 @@ pub(crate) struct BatchKey {
     pub(crate) accelerator: usize,
     pub(crate) dim: usize,
     pub(crate) metric: Metric,
-    pub(crate) wanted: Wanted,
+    pub(crate) goal: Goal,
 }
 
 #[derive(Debug)]
@@ -198,7 +198,7 @@ mod tests {
     use crate::platform::isa::Isa;
     use crate::run::{BackendKind, RunInfo};
 
-    const KEY: BatchKey = BatchKey { accelerator: 1, dim: 1, metric: Metric::Dot, wanted: Wanted::Top(1) };
+    const KEY: BatchKey = BatchKey { accelerator: 1, dim: 1, metric: Metric::Dot, goal: Goal::NEAREST };
 
     /// Each query's answer is a row of its first component's number.
     fn answer(queries: SearchRows<'_>) -> Run<Answers> {

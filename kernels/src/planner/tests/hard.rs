@@ -105,7 +105,7 @@ proptest! {
         };
         let options = mask.as_ref().map_or(options, |mask| options.only(mask));
         let found = agreed_on(view(&corpus, dim), view(&asked, dim), &options);
-        prop_assert!(found.iter().flatten().all(|near| options.allows(near.row as usize)));
+        prop_assert!(found.iter().flatten().all(|near| mask.as_ref().is_none_or(|mask| mask.allows(near.row as usize))));
     }
 }
 

@@ -41,6 +41,12 @@ impl<'a> DensePairs<'a> {
         Ok(Self { left, right, triangle: false, is_by_magnitude: false })
     }
 
+    /// Whether the threshold is for the magnitude of a cosine. Only the conflict kernels ask for such a join.
+    #[must_use]
+    pub const fn is_by_magnitude(&self) -> bool {
+        self.is_by_magnitude
+    }
+
     /// Number of pairs.
     #[must_use]
     pub const fn count(&self) -> u64 {

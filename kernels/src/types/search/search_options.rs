@@ -25,30 +25,21 @@ impl<'a> SearchOptions<'a> {
     pub const fn only(self, rows: &'a RowMask) -> Self {
         Self { only: Some(rows), ..self }
     }
-
-    /// Whether the row may be found.
-    #[cfg(any(test, feature = "gpu"))]
-    pub(crate) fn allows(&self, row: usize) -> bool {
-        self.only.is_none_or(|mask| mask.allows(row))
-    }
 }
 
 /// Which rows are wanted: the `k` nearest of those within the threshold. With neither, all rows.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Goal {
-    pub(crate) k: Option<usize>,
-    pub(crate) threshold: Option<Threshold>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Goal {
+    /// At most this many rows.
+    pub k: Option<usize>,
+    /// Only rows with a dot product or cosine of at least this, or a distance of at most this.
+    pub threshold: Option<Threshold>,
 }
 
 impl Goal {
-    /// The same goal as a [`Wanted`], if that can express it.
-    pub(crate) fn to_wanted(self) -> Option<Wanted> {
-        match (self.k, self.threshold) {
-            (k, None) => Some(Wanted::Top(k.unwrap_or(usize::MAX))),
-            (None, Some(threshold)) => threshold.to_decimal().map(Wanted::Within),
-            (Some(_), Some(_)) => None,
-        }
-    }
+    /// The one nearest row.
+    pub(crate) const NEAREST: Self = Self { k: Some(1), threshold: None };
 }
 
 impl From<Wanted> for Goal {
@@ -60,31 +51,21 @@ impl From<Wanted> for Goal {
     }
 }
 
-/// [`SearchOptions`] with any [`Goal`].
+/// A [`Query`](crate::Query) as the CPU and an accelerator receive it: checked, and with its filter as a mask.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct SearchSpec<'a> {
-    pub(crate) metric: Metric,
-    pub(crate) goal: Goal,
-    pub(crate) only: Option<&'a RowMask>,
+pub struct SearchSpec<'a> {
+    /// How near two vectors are.
+    pub metric: Metric,
+    /// Which rows are wanted for each query.
+    pub goal: Goal,
+    /// The rows that may be found, if not all.
+    pub only: Option<&'a RowMask>,
     /// By query, or empty: a score that a row must reach to be of use to the caller. A search may leave out the others.
     pub(crate) limits: &'a [Option<f64>],
     /// Overrides the planner.
     pub(crate) method: Option<SearchMethod>,
     /// The caller only counts the wanted rows, so a search may return as many others within the threshold, in any order.
     pub(crate) only_counts: bool,
-}
-
-impl<'a> From<&SearchOptions<'a>> for SearchSpec<'a> {
-    fn from(options: &SearchOptions<'a>) -> Self {
-        Self {
-            metric: options.metric,
-            goal: options.wanted.into(),
-            only: options.only,
-            limits: &[],
-            method: None,
-            only_counts: false,
-        }
-    }
 }
 
 impl SearchSpec<'_> {

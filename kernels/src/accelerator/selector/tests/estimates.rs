@@ -1,12 +1,12 @@
 //! Measures devices of every speed, and compares the estimates for large calls with what those truly take.
 
 use super::toy::{Cost, Toy};
+use crate::accelerator::Request;
 use crate::accelerator::selector::{Work, Workload, slowdown_warning};
-use crate::accelerator::{Request, Task};
 use crate::planner::corpus::Corpus;
 use crate::platform::cpu_level::CpuLevel;
 use crate::run::Class;
-use crate::types::{ByteView, DensePairs, Metric, SearchOptions, Thresholds, Wanted};
+use crate::types::{ByteView, DensePairs, Metric, SearchSpec, Thresholds};
 
 const DIM: usize = 384;
 const ROWS: usize = 100_000;
@@ -19,11 +19,11 @@ fn rates() -> impl Iterator<Item = f64> {
 fn large_calls() -> Vec<(&'static str, Workload, Cost)> {
     let zeros = vec![0; ROWS * DIM];
     let rows = |count| ByteView::new(&zeros[..count * DIM], count, DIM).unwrap();
-    let task = |task| Workload::of_task(&task).unwrap();
+    let workload = |request| Workload::of(&request).unwrap();
     let search = |count, queries| {
-        let options = SearchOptions::new(Metric::Dot, Wanted::Top(10));
-        let request = Request::Search(&Corpus::unpacked(rows(count)), rows(queries).into(), &options);
-        (Workload::of(&request), Cost::search(count, queries, DIM, false))
+        let spec = SearchSpec::new(Metric::Dot, Some(10), None);
+        let request = Request::Search(&Corpus::unpacked(rows(count)), rows(queries).into(), spec);
+        (Workload::of(&request).unwrap(), Cost::search(count, queries, DIM, false))
     };
 
     let (batch, batch_cost) = search(50_000, 8_000);
@@ -31,17 +31,17 @@ fn large_calls() -> Vec<(&'static str, Workload, Cost)> {
     let pairs = 256 * 65_536;
     vec![
         ("conflicts", Work::example(Class::CosineBytes, ROWS, DIM).into(), Cost::conflicts(ROWS, DIM, 1.0)),
-        ("a join", task(Task::DenseJoin(DensePairs::of(rows(ROWS)))), Cost::join(ROWS, DIM)),
+        ("a join", workload(Request::DenseJoin(DensePairs::of(rows(ROWS)))), Cost::join(ROWS, DIM)),
         ("a batch of queries", batch, batch_cost),
         ("many queries in few rows", labels, labels_cost),
         (
             "Lloyd's method",
-            task(Task::KMeans { rows: 150_000, dim: DIM, k: 512, max_iterations: 10 }),
+            workload(Request::KMeans { rows: 150_000, dim: DIM, k: 512, max_iterations: 10 }),
             Cost::lloyd(150_000, 512, DIM, 10),
         ),
         (
             "a window",
-            task(Task::ConflictWindow { pairs, rows: 256, dim: DIM, bytes_on_device: 0 }),
+            workload(Request::ConflictWindow { pairs, rows: 256, dim: DIM, bytes_on_device: 0 }),
             Cost::window(pairs, DIM),
         ),
     ]
@@ -135,7 +135,7 @@ fn conflicts_with_many_listed_pairs_stay_on_the_cpu() {
         let codes: Vec<i8> = (0..ROWS * DIM).map(|at| i8::from(at % DIM == at / DIM % axes)).collect();
         let rows = ByteView::new(&codes, ROWS, DIM).unwrap();
         let request = Request::CosineConflicts(rows.into(), &Thresholds::default());
-        let workload = Workload::of(&request);
+        let workload = Workload::of(&request).unwrap();
         let workload = workload.with_listed_pairs(&request).unwrap_or(workload);
         assert_eq!(selector.decide(toy.processors(), &workload).offload.is_ok(), is_on_device, "{axes} axes");
     }

@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::toy::{OPENING_S, Toy};
-use crate::accelerator::Task;
+use crate::accelerator::Request;
 use crate::accelerator::selector::state::{MEASURING, OPENING};
 use crate::accelerator::selector::{
     Calibration, Decision, Key, Selector, VERSION, Work, Workload, calibration,
 };
 use crate::api::Kernels;
-use crate::backend::{Backend, ScalarBackend};
+use crate::platform::cpu_level::CpuLevel;
 use crate::run::{Class, Fallback, Threads};
 
 const CLASS: Class = Class::CosineBytes;
@@ -107,9 +107,8 @@ fn figures_of_another_cpu_or_of_a_release_decide_nothing() {
         // Up to this one, the device's rate included its latency and the host's work.
         ("a CPU", 2, "0.1.4", Some("version")),
     ] {
-        figures.key =
-            Key { isa: ScalarBackend.isa().to_string(), version: version.to_owned(), ..figures.key };
-        let kernels = Kernels::with_backend(Arc::new(ScalarBackend), Threads::from_count(threads)).unwrap();
+        figures.key = Key { isa: CpuLevel::Scalar.to_string(), version: version.to_owned(), ..figures.key };
+        let kernels = Kernels::at_level(CpuLevel::Scalar, Threads::from_count(threads)).unwrap();
         let selector = Selector::new(cpu, Some(figures.clone()));
         let kernels = kernels.with_accelerator(Arc::new(Toy::with_rate(1e12))).with_selector(selector);
 
@@ -187,7 +186,7 @@ fn no_device_is_opened_if_the_host_would_take_as_long_as_the_cpu_alone() {
     // Coding these rows takes over a second. One round takes the CPU 0.25 s or 16 s.
     for (k, opened) in [(64, 0), (4_096, 1)] {
         let toy = Toy::with_rate(1e30);
-        let workload = Workload::of_task(&Task::KMeans { rows: 1_000_000, dim: 384, k, max_iterations: 1 });
+        let workload = Workload::of(&Request::KMeans { rows: 1_000_000, dim: 384, k, max_iterations: 1 });
         toy.selector(Some(figures.clone())).decide(toy.processors(), &workload.unwrap());
         assert_eq!(toy.opened.load(Relaxed), opened);
     }

@@ -8,13 +8,15 @@ use crate::accelerator::host::HostCosts;
 use crate::accelerator::selector::processors::Cpu;
 use crate::accelerator::selector::{Calibration, Clock, Processors, Selector};
 use crate::accelerator::{Accelerator, Link, Opened, Request};
-use crate::backend::{Backend, ScalarBackend};
+use crate::backend::Engine;
 use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
 use crate::planner::Cache;
 use crate::planner::corpus::Corpus;
 use crate::platform::cpu_level::CpuLevel;
 use crate::run::Fallback;
-use crate::types::{ByteView, ConflictList, CosineRows, Neighbor, SearchOptions, SearchRows, Thresholds};
+use crate::types::{
+    ByteView, Cancellation, ConflictList, CosineRows, Neighbor, SearchRows, SearchSpec, Thresholds,
+};
 
 /// Products of bytes that the CPU makes in a second.
 pub(crate) const CPU_RATE: f64 = 1e11;
@@ -112,7 +114,7 @@ impl Cost {
                 dim as usize,
                 options.max_iterations,
             ),
-            Request::ConflictMatrices(..) | Request::AllPairs(..) => return None,
+            _ => return None,
         })
     }
 }
@@ -214,16 +216,17 @@ impl Accelerator for Toy {
 
     fn cosine_conflicts(&self, rows: CosineRows<'_>, at: &Thresholds) -> Result<ConflictList, Fallback> {
         self.compute(&Request::CosineConflicts(rows, at));
-        Ok(ScalarBackend.cosine_conflicts(ByteView::new(&[], 0, 1).unwrap().into(), at))
+        Ok(Engine::Scalar.cosine_conflicts(ByteView::new(&[], 0, 1).unwrap().into(), at, Cancellation::NONE))
     }
 
     fn search(
         &self,
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
+        spec: SearchSpec<'_>,
+        _: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
-        self.compute(&Request::Search(corpus, queries, options));
+        self.compute(&Request::Search(corpus, queries, spec));
         Ok(Vec::new())
     }
 
@@ -234,6 +237,6 @@ impl Accelerator for Toy {
         options: &KMeansCodesOptions,
     ) -> Result<KMeansCodes, Fallback> {
         self.compute(&Request::KMeansCodes(codes, dim, options));
-        Ok(ScalarBackend.kmeans_codes(&[1], 1, options).unwrap())
+        Ok(Engine::Scalar.kmeans_codes(&[1], 1, options).unwrap())
     }
 }

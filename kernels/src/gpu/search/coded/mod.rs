@@ -39,11 +39,12 @@ use std::ops::Range;
 use tensor_shaders::search::Query;
 
 use super::heads::{CodedVector, CodedVectors, Heads};
+use super::limit::Limit;
 use crate::coding::heads::{Head, HeadFrame, squared_length};
 use crate::coding::selection::RowSelection;
 use crate::gpu::rows::tile_rows::TileRows;
 use crate::platform::isa::Level;
-use crate::types::{Metric, SearchRows, Wanted};
+use crate::types::{Metric, SearchRows};
 
 /// What the product of two heads can be off by.
 const HEAD_ERROR: f64 = 9.0;
@@ -201,12 +202,12 @@ impl KeyBound {
     }
 
     /// The floor and the reach. The casts saturate, which lets more rows through, or none if the floor is above all keys.
-    fn limits(&self, rows: &RowBounds, metric: Metric, wanted: Wanted) -> (i32, u32) {
+    fn limits(&self, rows: &RowBounds, metric: Metric, limit: Limit) -> (i32, u32) {
         let error = self.error(rows.rest);
-        match wanted {
-            Wanted::Top(_) => (0, (2.0 * error).ceil() as u32),
-            Wanted::Within(near) => {
-                let floor = (least_key(metric, near.to_f64()) - self.base) / self.unit;
+        match limit {
+            Limit::Top(_) => (0, (2.0 * error).ceil() as u32),
+            Limit::Within(near) => {
+                let floor = (least_key(metric, near.clamped()) - self.base) / self.unit;
                 ((floor.floor() - 1.0) as i32, error.ceil() as u32)
             }
         }
@@ -242,7 +243,7 @@ impl CodedQueries {
         all: SearchRows<'_>,
         batch: &[u32],
         metric: Metric,
-        wanted: Wanted,
+        limit: Limit,
     ) -> Self {
         let has_offset = coding.has_offset(metric);
         let centre = if has_offset { coding.centre } else { Head::default() };
@@ -265,7 +266,7 @@ impl CodedQueries {
 
         let queries = tails.infos.iter().enumerate().map(|(at, info)| {
             let (floor, reach) = match bounds.get(at) {
-                Some(bound) => bound.limits(rows, metric, wanted),
+                Some(bound) => bound.limits(rows, metric, limit),
                 // Padding.
                 None => (i32::MAX, 0),
             };

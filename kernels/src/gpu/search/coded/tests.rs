@@ -44,7 +44,7 @@ fn check_keys(level: Level, metric: Metric, rows: DenseView<'_>, asked: DenseVie
     vectors.extend(&coded);
     let bounds = RowBounds::of(&vectors);
     let numbers = Vec::from_iter(0..asked.rows() as u32);
-    let queries = CodedQueries::new(&coding, &bounds, asked.into(), &numbers, metric, Wanted::Top(1));
+    let queries = CodedQueries::new(&coding, &bounds, asked.into(), &numbers, metric, Limit::Top(1));
     let times = |number: i32, scale: i32| {
         i32::try_from((i64::from(number) * i64::from(scale)) >> SCALE_BITS).unwrap()
     };

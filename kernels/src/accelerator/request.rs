@@ -1,15 +1,26 @@
-//! Operations of an accelerator that [`Request`](super::Request) does not list.
+//! The operations that an accelerator may implement.
 
 use crate::conflict::check_regions::{Point, Region};
+use crate::exact::ConflictInput;
+use crate::kmeans::KMeansCodesOptions;
+use crate::planner::corpus::Corpus;
 use crate::types::{
-    Codebook, ConsensusCodebook, Decimal, DeltaBatch, DensePairs, DenseView, Pairs, Similarity,
+    Codebook, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs, DenseView, Pairs, SearchRows,
+    SearchSpec, Similarity, Thresholds,
 };
 
-/// An operation that an accelerator may implement, with its inputs. Unlike [`Request`](super::Request), this list can
-/// grow.
+/// An operation that an accelerator may implement, with its inputs.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub enum Task<'a> {
+pub enum Request<'a> {
+    /// [`Accelerator::conflict_matrices`](super::Accelerator::conflict_matrices).
+    ConflictMatrices(&'a [ConflictInput<'a>], &'a Thresholds),
+    /// [`Accelerator::cosine_conflicts`](super::Accelerator::cosine_conflicts).
+    CosineConflicts(CosineRows<'a>, &'a Thresholds),
+    /// [`Accelerator::search`](super::Accelerator::search).
+    Search(&'a Corpus<'a>, SearchRows<'a>, SearchSpec<'a>),
+    /// [`Accelerator::kmeans_codes`](super::Accelerator::kmeans_codes).
+    KMeansCodes(&'a [i8], u32, &'a KMeansCodesOptions),
     /// [`Accelerator::int8_quantize`](super::Accelerator::int8_quantize).
     Int8Quantize(DenseView<'a>),
     /// [`Accelerator::quantize`](super::Accelerator::quantize).
@@ -40,7 +51,7 @@ pub enum Task<'a> {
         /// Earlier checks that searched a codebook.
         misses: u64,
     },
-    /// The dense rows of [`Kernels::conflict_window`](crate::Kernels::conflict_window). If the task is accepted, they are
+    /// The dense rows of [`Kernels::conflict_window`](crate::Kernels::conflict_window). If the request is accepted, they are
     /// unpacked and passed to [`Accelerator::conflict_matrices`](super::Accelerator::conflict_matrices).
     #[non_exhaustive]
     ConflictWindow {
@@ -57,18 +68,20 @@ pub enum Task<'a> {
     DenseJoin(DensePairs<'a>),
 }
 
-impl Task<'_> {
+impl Request<'_> {
     /// The operation's name in the [catalogue](crate::OPERATIONS).
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
             Self::Int8Quantize(_) => "int8",
             Self::Quantize(..) | Self::QuantizeDeltas(..) => "quantize",
-            Self::KMeans { .. } => "kmeans",
+            Self::KMeans { .. } | Self::KMeansCodes(..) => "kmeans",
             Self::SparseJoin(..) => "sparse_join",
             Self::DenseJoin(_) => "dense_join",
             Self::CheckRegions { .. } => "check_regions",
-            Self::ConflictWindow { .. } => "conflict_matrix",
+            Self::ConflictMatrices(..) | Self::ConflictWindow { .. } => "conflict_matrix",
+            Self::CosineConflicts(..) => "cosine_classes",
+            Self::Search(..) => "search",
         }
     }
 }
