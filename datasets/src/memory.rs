@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use tensor_kernels::working_memory::AvailableMemory;
+use tensor_kernels::internal::working_memory::AvailableMemory;
 
 /// Smaller allocations are not checked.
 pub(crate) const SMALL: u64 = 1 << 20;

@@ -15,24 +15,28 @@
 //! **Build with `--release`.** A debug build is far slower. To keep one usable, set `opt-level = 3` under
 //! `[profile.dev.package.tensor-kernels]`.
 //!
-//! # Tasks
+//! # Methods
+//!
+//! These methods of [`Kernels`] are the library. Its others are shorthands, forms that write to a buffer or a sink, and
+//! special cases.
 //!
 //! | to | call | types |
 //! |---|---|---|
-//! | search a matrix that you hold | [`Kernels::query`] | [`searching`] |
-//! | add, remove, save and search rows by id | [`Index::query`], [`TypedIndex`] | [`searching`] |
-//! | search approximately (IVF lists or a graph), or in a file larger than memory | [`Index::train`], [`MappedIndex`] | [`searching`] |
-//! | search sparse rows or packed bits | [`Kernels::search_sparse`], [`Kernels::search_bits`] | [`searching`] |
-//! | find all pairs that meet a threshold | [`Kernels::dense_join`], [`Kernels::sparse_join`] | [`joining`] |
-//! | compute all distances | [`Kernels::score_matrix`], [`Kernels::score_matrix_f32`] | [`joining`] |
-//! | cluster rows | [`Kernels::kmeans_fit`] | [`clustering`] |
-//! | classify pairs of changes | [`Kernels::conflict_matrix`] | [`conflicts`] |
-//! | check new changes against the recent ones | [`Kernels::conflict_window`] | [`conflicts`] |
-//! | store rows in fewer bits | [`Kernels::int8_quantize`] | [`Int8Rows`], [`wire`] |
-//! | choose threads, a CPU level or a GPU; cancel a call | [`Kernels::at_level`], [`Kernels::with_control`] | [`devices`] |
+//! | choose threads, a CPU level or a GPU; cancel a call | [`detect`](Kernels::detect), [`at_level`](Kernels::at_level), [`with_accelerator`](Kernels::with_accelerator), [`with_control`](Kernels::with_control) | [`devices`] |
+//! | search dense rows | [`query`](Kernels::query), [`search`](Kernels::search), [`corpus`](Kernels::corpus) | [`searching`] |
+//! | search sparse rows or packed bits | [`sparse_corpus`](Kernels::sparse_corpus), [`search_sparse`](Kernels::search_sparse), [`search_bits`](Kernels::search_bits) | [`searching`] |
+//! | find all pairs that meet a threshold | [`dense_join`](Kernels::dense_join), [`sparse_join`](Kernels::sparse_join), [`bit_join`](Kernels::bit_join) | [`joining`] |
+//! | score all pairs, or listed ones | [`score_matrix`](Kernels::score_matrix), [`sparse_pair`](Kernels::sparse_pair) | [`joining`] |
+//! | find neighbours or pairs to a recall | [`approximate_neighbors`](Kernels::approximate_neighbors), [`approximate_search`](Kernels::approximate_search), [`approximate_join`](Kernels::approximate_join) | [`searching`] |
+//! | cluster rows, and assign others | [`kmeans_fit`](Kernels::kmeans_fit), [`kmeans_local`](Kernels::kmeans_local), [`kmeans_predict`](Kernels::kmeans_predict), [`quantize`](Kernels::quantize) | [`clustering`] |
+//! | classify pairs of changes | [`conflict_matrix`](Kernels::conflict_matrix), [`conflict_chunks`](Kernels::conflict_chunks), [`conflict_window`](Kernels::conflict_window) | [`conflicts`] |
+//! | store rows in fewer bits | [`delta`](Kernels::delta), [`int8_quantize`](Kernels::int8_quantize), [`int8_dequantize`](Kernels::int8_dequantize) | [`Int8Rows`], [`wire`] |
 //!
-//! Inputs such as [`DenseView`] and [`SparseBatch`] are checked once, by their constructors. [`OPERATIONS`] gives the
-//! formula and cost of most operations. Sparse search, rows of bits and score matrices state theirs at their methods.
+//! An [`Index`] owns rows under ids: it adds, removes, saves and [searches](Index::query) them. [`Index::train`] makes
+//! its searches approximate, a [`TypedIndex`] keeps narrower rows, and a [`MappedIndex`] searches a file larger than
+//! memory.
+//!
+//! Inputs such as [`DenseView`] and [`SparseBatch`] are checked once, by their constructors.
 //!
 //! # A million rows
 //!
@@ -98,6 +102,8 @@ mod exact;
 pub mod gpu;
 mod graph;
 mod index;
+#[doc(hidden)]
+pub mod internal;
 mod kmeans;
 mod planner;
 mod platform;
@@ -107,110 +113,43 @@ mod sparse;
 mod types;
 pub mod wire;
 
-/// Peak-throughput loops for the benchmark runner.
-#[doc(hidden)]
-pub mod roofs {
-    pub use crate::simd::roofs::{Unit, arithmetic, common_bits, copy, read};
-}
-
-/// File operations that the index shares with the ledger and the commands.
-#[doc(hidden)]
-pub mod files {
-    pub use crate::platform::files::{Directory, ignore_unsupported, replace, sync_file};
-    pub use crate::platform::leftovers::{claim_folder, remove_abandoned};
-}
-
-/// The grouping of equal rows, which deduplication shares with the kernels.
-#[doc(hidden)]
-pub mod equal_rows {
-    pub use crate::types::{EqualRows, RowHash};
-}
-
-/// The memory that is available, and upper bounds of the kernels' needs, by which the tasks choose between kernels and
-/// size their batches.
-#[doc(hidden)]
-pub mod working_memory {
-    pub use crate::dense::join::dense_join_bytes;
-    pub use crate::planner::corpus::{dense_search_bytes, packed_corpus_bytes};
-    pub use crate::sparse::{sparse_index_bytes, sparse_queries_bytes};
-    pub use crate::types::AvailableMemory;
-}
-
-/// Joins of rows that need not be in memory together, for deduplication on one machine and on Dask.
-#[doc(hidden)]
-pub mod batched {
-    pub use crate::approximate::pairs::batched::{
-        BATCHED_ROW_BYTES, Batch, BatchError, BatchedJoin, Copies, Pass, Reply, Store, Task, batch_row_bytes,
-    };
-    pub use crate::types::RowBuffer;
-}
-
-/// The groups that close pairs connect, for chains of duplicates and DBSCAN.
-#[doc(hidden)]
-pub mod grouping {
-    pub use crate::types::grouping::{Density, Grouping, RowGroups};
-}
-
-/// The steps of k-means that the Python package runs on Dask.
-#[doc(hidden)]
-pub mod partitioned_kmeans {
-    pub use crate::kmeans::partitioned::{Partition, run_seeds, sample};
-}
-
-/// The allocator of this project's programs.
-#[doc(hidden)]
-pub mod allocator {
-    pub use crate::platform::allocator::{Watched, exit_at_once, on_failure, use_one_arena};
-}
-
-#[doc(hidden)]
-pub use accelerator::host::{HostCosts, HostTimes};
-pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
-pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request};
+pub use accelerator::Accelerator;
+pub use accelerator::selector::Selector;
 pub use api::Kernels;
 pub use api::sha256::Sha256;
-pub use api::single::{ClassifiedPair, CodebookLookup};
-pub use catalog::{Agreement, OPERATIONS, Operation};
+pub use api::single::CodebookLookup;
 pub use conflict::check_regions::{Outside, Point, RecentEntries, Region, check_regions};
 pub use conflict::independent_set::independent_set;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
 pub use index::{
-    Approximate, BitIndex, Hit, Index, IndexError, IndexSnapshot, MappedIndex, NewTraining, SparseIndex,
-    TrainMethod, TrainOptions, Training, TypedIndex,
+    BitIndex, Hit, Index, IndexError, MappedIndex, SparseIndex, TrainMethod, TrainOptions, Training,
+    TypedIndex,
 };
-pub use kmeans::local::{LloydReason, LocalKMeans, LocalKMeansOptions};
-pub use kmeans::residual::{HierarchicalCodes, entry_is_within, residual};
+pub use kmeans::local::LocalKMeansOptions;
 pub use kmeans::stream::{KMeansStream, StreamRate};
-pub use kmeans::{
-    KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
-    KMeansRows,
-};
+pub use kmeans::{KMeans, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansRows};
 pub use planner::corpus::Corpus;
 pub use platform::aligned::AlignedBuf;
 pub use platform::cpu_level::CpuLevel;
-pub use platform::isa::{ISA_ENV, Isa};
-pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
+pub use platform::isa::Isa;
+pub use run::{BackendKind, Fallback, Run, RunInfo, Threads};
 pub use sparse::search::SparseCorpus;
-pub use sparse::variant::{Explanation, Variant};
-pub use types::{Answers, Filter, IdFilter, Probing, Query, SearchMethod};
-pub use types::{BitMetric, BitPairs, BitView, DensePairs};
 pub use types::{
-    ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
-    ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,
-    HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KernelError, KeyRelation, KeySets,
-    MAX_EXPONENT, MAX_NNZ, MIN_EXPONENT, MapError, MappedRows, Measure, Metric, NarrowRows, NarrowType,
-    Neighbor, PairScores, Pairs, PreparedSparse, RowMask, RowType, Rule, ScoredPair, SearchOptions,
-    SearchRows, SearchStats, Similarity, SparseBatch, SparseVec, Threshold, Thresholds, ThresholdsBuilder,
-    Vectors, Wanted,
+    Answers, BitMetric, BitPairs, BitView, ByteView, ClassMatrix, Codebook, ConflictChunk, ConflictClass,
+    ConflictList, ConflictPair, ConflictRows, ConsensusCodebook, Control, CosineRows, Decimal, DeltaBatch,
+    DeltaSum, DeltaVector, DeltaWindow, DensePairs, DenseRows, DenseView, Filter, FloatSlice, HalfKind,
+    HalfRows, HalfView, IdFilter, Int8Mode, Int8Rows, Int8Scale, KernelError, KeyRelation, KeySets, MapError,
+    MappedRows, Measure, Metric, NarrowRows, NarrowType, Neighbor, Pairs, PreparedSparse, Progress, Query,
+    RecallTarget, RowMask, RowType, Rule, ScoredPair, SearchMethod, SearchOptions, SearchRows, SearchStats,
+    Similarity, SparseBatch, SparseJoinMethod, SparseJoinOptions, SparseMetric, SparseVec, Threshold,
+    Thresholds, ThresholdsBuilder, Vectors, Wanted, WithRecall,
 };
-pub use types::{ConflictChunk, ConflictRows};
-pub use types::{Control, DeltaWindow, FloatSlice, Progress, SparseMetric, WindowConflicts};
-pub use types::{ExactReason, RecallTarget, WithRecall};
-pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};
 
 /// Nearest rows: dense, sparse or bits; in a matrix, an index or a file.
 pub mod searching {
+    pub use crate::index::{Approximate, IndexSnapshot, NewTraining};
+    pub use crate::types::{ExactReason, Probing};
     #[doc(no_inline)]
     pub use crate::{
         Answers, BitMetric, BitView, Corpus, Filter, Hit, Index, MappedIndex, Metric, Neighbor, Query,
@@ -221,6 +160,7 @@ pub mod searching {
 
 /// Pairs of rows that meet a threshold.
 pub mod joining {
+    pub use crate::types::{PairScores, PrefixFilterEstimate, SparseJoinExplanation};
     #[doc(no_inline)]
     pub use crate::{
         BitPairs, DensePairs, Pairs, RecallTarget, ScoredPair, Similarity, SparseJoinMethod,
@@ -230,24 +170,32 @@ pub mod joining {
 
 /// k-means and codebooks.
 pub mod clustering {
+    pub use crate::kmeans::local::{LloydReason, LocalKMeans};
+    pub use crate::kmeans::residual::{entry_is_within, residual};
+    pub use crate::kmeans::{KMeansCodes, KMeansPrediction};
     #[doc(no_inline)]
     pub use crate::{
-        Codebook, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, KMeansStream,
-        LloydReason, LocalKMeans, LocalKMeansOptions,
+        Codebook, KMeans, KMeansFitOptions, KMeansInit, KMeansRows, KMeansStream, LocalKMeansOptions,
     };
 }
 
 /// Classes of pairs of changes.
 pub mod conflicts {
+    pub use crate::api::single::ClassifiedPair;
+    pub use crate::types::{ConflictCounts, MAX_EXPONENT, MAX_NNZ, MIN_EXPONENT, WindowConflicts};
     #[doc(no_inline)]
     pub use crate::{
         ClassMatrix, ConflictChunk, ConflictClass, ConflictInput, ConflictList, ConflictRows, DeltaBatch,
-        DeltaVector, DeltaWindow, KeySets, Thresholds, WindowConflicts,
+        DeltaVector, DeltaWindow, KeySets, Thresholds,
     };
 }
 
 /// What computes, and the report of it. The feature `gpu` adds a module of that name with an accelerator.
 pub mod devices {
+    pub use crate::accelerator::selector::{Calibration, Key, Line, Rates, Work};
+    pub use crate::accelerator::{JoinChunks, Link, Opened, Request};
+    pub use crate::platform::isa::ISA_ENV;
+    pub use crate::run::{Choice, Class};
     pub use crate::types::{Cancellation, Goal, SearchSpec};
     #[doc(no_inline)]
     pub use crate::{Accelerator, Control, CpuLevel, Kernels, Run, RunInfo, Selector, Threads};

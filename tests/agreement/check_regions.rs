@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use tensor_kernels::devices::{Opened, Request};
 use tensor_kernels::{
-    Accelerator, BackendKind, ConsensusCodebook, DeltaVector, Fallback, Kernels, Metric, Opened, Point,
-    RecentEntries, Region, Request, SparseVec, check_regions,
+    Accelerator, BackendKind, ConsensusCodebook, DeltaVector, Fallback, Kernels, Metric, Point,
+    RecentEntries, Region, SparseVec, check_regions,
 };
 use tensor_tests::every_backend;
 

@@ -5,8 +5,8 @@ use std::sync::Mutex;
 
 use proptest::prelude::*;
 use tensor_kernels::{
-    ConflictClass, ConflictInput, ConflictList, ConflictPair, Decimal, DeltaBatch, DeltaVector, KernelError,
-    Kernels, KeySets, SparseBatch, SparseVec, Thresholds, ThresholdsBuilder, Vectors,
+    ConflictChunk, ConflictClass, ConflictInput, ConflictList, ConflictRows, Decimal, DeltaBatch,
+    DeltaVector, Kernels, KeySets, SparseBatch, SparseVec, Thresholds, ThresholdsBuilder, Vectors,
 };
 use tensor_tests::every_backend;
 
@@ -180,7 +180,7 @@ fn without_the_jaccard_rule_dense_deltas_conflict_by_direction_alone() {
     }
 }
 
-/// Counts, portions and a bounded list tell the same as the list, on every backend.
+/// Counts and chunks tell the same as the list, on every backend.
 fn check_counts(vectors: Vectors<'_>, keys: Option<&KeySets>) {
     let list = agreed(vectors, keys);
     let thresholds = Thresholds::default();
@@ -188,21 +188,20 @@ fn check_counts(vectors: Vectors<'_>, keys: Option<&KeySets>) {
         let counts = kernels.conflict_counts(vectors, keys, &thresholds).unwrap().value;
         assert_eq!(counts, list.counts(), "{kernels:?}");
         let portions = Mutex::new(Vec::new());
-        let sink = |pairs: &[ConflictPair]| {
-            assert!(pairs.is_sorted() && !pairs.is_empty());
-            portions.lock().unwrap().extend_from_slice(pairs);
+        let sink = |chunk: ConflictChunk| {
+            chunk.for_each_pair(|pair| portions.lock().unwrap().push(pair));
             ControlFlow::Continue(())
         };
-        assert!(kernels.conflict_rows(vectors, keys, &thresholds, &sink).unwrap().value.is_continue());
+        assert!(
+            kernels
+                .conflict_chunks(ConflictRows::Sparse(vectors), keys, &thresholds, &sink)
+                .unwrap()
+                .value
+                .is_continue()
+        );
         let mut pairs = portions.into_inner().unwrap();
         pairs.sort_unstable();
         assert_eq!(pairs, list.pairs(), "{kernels:?}");
-        let within = |limit| kernels.conflict_matrix_within(vectors, keys, &thresholds, limit);
-        assert_eq!(within(list.pairs().len()).unwrap().value, list);
-        if let Some(limit) = list.pairs().len().checked_sub(1) {
-            let (what, got) = ("pairs that are not orthogonal", limit + 1);
-            assert_eq!(within(limit).unwrap_err(), KernelError::TooLarge { what, got, limit });
-        }
     }
 }
 
@@ -234,8 +233,7 @@ fn counts_of_more_rows_than_a_task_in_every_variant() {
 fn a_sink_that_breaks_off_ends_the_walk() {
     let batch = crate::all_pairs::skewed(300, 40, 20);
     for kernels in every_backend().unwrap() {
-        let run =
-            kernels.conflict_rows((&batch).into(), None, &Thresholds::default(), &|_| ControlFlow::Break(()));
+        let run = kernels.conflict_chunks(&batch, None, &Thresholds::default(), &|_| ControlFlow::Break(()));
         assert!(run.unwrap().value.is_break());
     }
 }

@@ -1,9 +1,10 @@
 //! `conflict_window`: every backend finds the conflicts that the reference's conflict matrix lists.
 
 use proptest::prelude::*;
+use tensor_kernels::conflicts::{MIN_EXPONENT, WindowConflicts};
 use tensor_kernels::{
-    ConflictList, Decimal, DeltaBatch, DeltaVector, DeltaWindow, KernelError, Kernels, MIN_EXPONENT,
-    Thresholds, ThresholdsBuilder, WindowConflicts,
+    ConflictList, Decimal, DeltaBatch, DeltaVector, DeltaWindow, KernelError, Kernels, Thresholds,
+    ThresholdsBuilder,
 };
 use tensor_tests::every_backend_and_portable;
 

@@ -1,7 +1,8 @@
 //! `delta`: identical codes on every backend, for values of every magnitude.
 
 use proptest::prelude::*;
-use tensor_kernels::{DeltaVector, KernelError, MAX_EXPONENT, SparseBatch, SparseVec};
+use tensor_kernels::conflicts::MAX_EXPONENT;
+use tensor_kernels::{DeltaVector, KernelError, SparseBatch, SparseVec};
 use tensor_tests::every_backend;
 
 /// Any f32 that a delta can hold: every exponent, denormals, and exact halves of codes.

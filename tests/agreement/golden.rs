@@ -1,6 +1,6 @@
 //! Golden vectors: every backend of this machine reproduces what is committed.
 
-use tensor_kernels::OPERATIONS;
+use tensor_kernels::internal::OPERATIONS;
 use tensor_tests::every_backend_and_portable;
 use tensor_tests::golden::{GOLDEN, differences};
 

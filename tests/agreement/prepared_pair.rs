@@ -9,11 +9,8 @@ fn agree(vectors: &[SparseVec]) {
     let prepared: Vec<_> = vectors.iter().cloned().map(PreparedSparse::new).collect();
     for kernels in every_backend().unwrap() {
         for (a, query) in vectors.iter().zip(&prepared) {
-            let many = kernels.prepared_one_to_many(query, &prepared).unwrap().value;
-            assert_eq!(many.len(), vectors.len());
-            for ((b, row), many) in vectors.iter().zip(&prepared).zip(many) {
+            for (b, row) in vectors.iter().zip(&prepared) {
                 let scores = kernels.prepared_pair(query, row).unwrap();
-                assert_eq!(scores, many, "{kernels:?}");
                 let expected =
                     [Measure::Dot, Measure::Cosine, Measure::Jaccard].map(|m| a.measure(b, m).unwrap());
                 let got = [scores.dot, scores.cosine, scores.jaccard];
@@ -75,7 +72,6 @@ fn dimensions_that_differ_are_refused() {
     let [a, b] = [3, 4].map(|dim| PreparedSparse::new(SparseVec::zero(dim)));
     for kernels in every_backend().unwrap() {
         let expected = KernelError::DimensionMismatch { got: 4, expected: 3 };
-        assert_eq!(kernels.prepared_pair(&a, &b), Err(expected.clone()));
-        assert_eq!(kernels.prepared_one_to_many(&a, std::slice::from_ref(&b)).unwrap_err(), expected);
+        assert_eq!(kernels.prepared_pair(&a, &b), Err(expected));
     }
 }

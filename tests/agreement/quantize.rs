@@ -1,9 +1,10 @@
 //! `quantize`: the same entries from every backend, on f32 codebooks and on integer ones.
 
 use proptest::prelude::*;
+use tensor_kernels::clustering::residual;
 use tensor_kernels::{
     Codebook, CodebookLookup, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, KernelError, Metric,
-    SparseVec, Wanted, residual,
+    SparseVec, Wanted,
 };
 use tensor_tests::every_backend_and_portable;
 
@@ -20,15 +21,11 @@ proptest! {
             let book = Codebook::new(metric, 9, dim, entries.clone()).unwrap();
             let backends = every_backend_and_portable().unwrap();
             let expected = backends[0].quantize(&book, view).unwrap().value;
-            let codes = backends[0].hierarchical_codes(&[book.clone(), book.clone()], view).unwrap().value;
             for kernels in &backends[1..] {
                 prop_assert_eq!(&kernels.quantize(&book, view).unwrap().value, &expected, "{:?}", kernels);
-                let again = kernels.hierarchical_codes(&[book.clone(), book.clone()], view).unwrap().value;
-                prop_assert_eq!(&again, &codes, "{:?}", kernels);
             }
             for (row, found) in expected.iter().enumerate() {
                 let found = found.unwrap();
-                prop_assert_eq!(codes.codes(row)[0], found.row);
                 if metric == Metric::L2 {
                     let rest = residual(&book, found.row as usize, view.row(row)).unwrap();
                     let length = rest.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
 
 use proptest::prelude::*;
+use tensor_kernels::devices::{Opened, Request};
 use tensor_kernels::{
-    Accelerator, ByteView, Codebook, ConflictPair, Corpus, Decimal, DenseView, Fallback, HalfKind, HalfView,
-    Int8Mode, Int8Rows, Int8Scale, Isa, KMeansStream, Kernels, Metric, Neighbor, Opened, Request, RowMask,
+    Accelerator, Answers, ByteView, Codebook, ConflictChunk, Corpus, Decimal, DenseView, Fallback, HalfKind,
+    HalfView, Int8Mode, Int8Rows, Int8Scale, Isa, KMeansStream, Kernels, Metric, Neighbor, Query, RowMask,
     SearchOptions, SearchRows, SparseBatch, StreamRate, Threads, Thresholds, Wanted,
 };
 use tensor_tests::every_backend_and_portable;
@@ -162,7 +163,7 @@ fn a_threshold_includes_what_lies_exactly_on_it() {
     assert_eq!(rows(Metric::L2, "-1"), [0u32; 0]);
 }
 
-/// The result of `search_with_stats` on every backend, packed and unpacked, all equal to the oracle's.
+/// The result of a query on every backend, packed and unpacked, all equal to the oracle's.
 fn agreed_within(
     rows: SearchRows<'_>,
     queries: SearchRows<'_>,
@@ -170,14 +171,15 @@ fn agreed_within(
     k: Option<usize>,
     threshold: Option<&str>,
 ) -> Vec<Vec<Neighbor>> {
-    let threshold = threshold.map(|text| text.parse().unwrap());
+    let mut query = Query::new(metric);
+    query.k = k;
+    query.threshold = threshold.map(|text| text.parse().unwrap());
     let backends = every_backend_and_portable().unwrap();
-    let expected = backends[0].search_with_stats(&Corpus::unpacked(rows), queries, metric, k, threshold);
-    let expected = expected.unwrap().0.value;
+    let expected = backends[0].query(&Corpus::unpacked(rows), queries, &query).unwrap().value.nearest;
     for kernels in &backends[1..] {
         for corpus in [kernels.corpus(rows).value, Corpus::unpacked(rows)] {
-            let (run, stats) = kernels.search_with_stats(&corpus, queries, metric, k, threshold).unwrap();
-            assert_eq!(run.value, expected, "{metric} {k:?} {threshold:?} on {kernels:?}");
+            let Answers { nearest, stats, .. } = kernels.query(&corpus, queries, &query).unwrap().value;
+            assert_eq!(nearest, expected, "{metric} {k:?} {threshold:?} on {kernels:?}");
             assert_eq!(stats.pairs, (rows.rows() * queries.rows()) as u64);
             assert_eq!(stats.returned, expected.iter().flatten().count() as u64);
         }
@@ -374,7 +376,7 @@ fn who_is_handed_conflicts_may_search() {
     };
     let alike = SparseBatch::new(1, (0..=rows).collect(), vec![0; rows], vec![1.0; rows]).unwrap();
     let searches = AtomicUsize::new(0);
-    let sink = |_: &[ConflictPair]| {
+    let sink = |_: ConflictChunk| {
         searches.fetch_add(search(), Ordering::Relaxed);
         ControlFlow::Continue(())
     };
@@ -388,7 +390,7 @@ fn who_is_handed_conflicts_may_search() {
             });
         }
         for _ in 0..30 {
-            kernels.conflict_rows((&alike).into(), None, &Thresholds::default(), &sink).unwrap();
+            kernels.conflict_chunks(&alike, None, &Thresholds::default(), &sink).unwrap();
         }
         is_over.store(true, Ordering::Relaxed);
     });

@@ -1,6 +1,7 @@
 //! Wrong shapes are typed errors: never a crash, and never memory for a length that is only declared.
 
 use std::fs::File;
+use std::ops::ControlFlow;
 
 use tensor_kernels::{
     AlignedBuf, ByteView, ClassMatrix, Codebook, ConflictClass, ConsensusCodebook, DeltaSum, DeltaVector,
@@ -132,8 +133,8 @@ fn what_lists_no_conflicts_or_few_of_them_takes_no_memory_for_all() {
     let (kernels, thresholds) = (Kernels::detect().unwrap(), Thresholds::default());
     let counts = kernels.conflict_counts((&batch).into(), Some(&keys), &thresholds).unwrap().value;
     assert_eq!(counts.count(ConflictClass::Identical), (rows * (rows - 1) / 2) as u64);
-    let refused = kernels.conflict_matrix_within((&batch).into(), Some(&keys), &thresholds, 10);
-    assert!(matches!(refused, Err(KernelError::TooLarge { got: 11, .. })));
+    let stopped = kernels.conflict_chunks(&batch, Some(&keys), &thresholds, &|_| ControlFlow::Break(()));
+    assert!(stopped.unwrap().value.is_break());
     // Of the process: others than this thread compute.
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let peak =

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tensor_kernels::gpu::Gpu;
-use tensor_kernels::{BackendKind, Fallback, Kernels, OPERATIONS};
+use tensor_kernels::internal::OPERATIONS;
+use tensor_kernels::{BackendKind, Fallback, Kernels};
 use tensor_tests::golden::{GOLDEN, Golden, differences};
 
 use crate::{kernels, open, options, shared};

@@ -90,7 +90,8 @@ pub fn adversarial() -> impl Strategy<Value = DeltaBatch> {
     (shape, proptest::collection::vec(near_a_threshold(), 1..40)).prop_map(|(dim, rows)| {
         // Under the least exponent codes of any size are canonical.
         let delta = |positions: Vec<u32>, codes: Vec<i16>| {
-            DeltaVector::from_canonical(dim, positions, codes, tensor_kernels::MIN_EXPONENT).unwrap()
+            DeltaVector::from_canonical(dim, positions, codes, tensor_kernels::conflicts::MIN_EXPONENT)
+                .unwrap()
         };
         let spread = [0, dim / 3, dim / 2, dim - 1];
         let near = rows.iter().map(|codes| {

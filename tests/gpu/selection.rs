@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
+use tensor_kernels::devices::{Calibration, Class, Request, Work};
 use tensor_kernels::gpu::{LazyGpu, OpenError, adapters};
 use tensor_kernels::{
-    BackendKind, ByteView, Calibration, Class, ConflictInput, Fallback, Isa, Kernels, Request, Run, Selector,
-    Threads, Thresholds, Work,
+    BackendKind, ByteView, ConflictInput, Fallback, Isa, Kernels, Run, Selector, Threads, Thresholds,
 };
 
 use crate::rows::{bytes, deltas};

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use proptest::prelude::*;
+use tensor_kernels::devices::{Request, Work};
 use tensor_kernels::gpu::Options;
-use tensor_kernels::{
-    ConflictInput, ConflictList, DeltaBatch, Fallback, Kernels, Request, Run, Thresholds, Work,
-};
+use tensor_kernels::{ConflictInput, ConflictList, DeltaBatch, Fallback, Kernels, Run, Thresholds};
 
 use crate::rows::{adversarial, deltas};
 use crate::{by_gpu, kernels, open, options, shared};

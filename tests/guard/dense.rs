@@ -153,9 +153,7 @@ fn quantize() {
             let rows = Rows::new(place, shape(length));
             LEARNED.map(|metric| {
                 let book = book(metric, 9, rows.dim);
-                let nearest = kernels.quantize(&book, rows.view()).unwrap().value;
-                let stages = if book.is_empty() { vec![] } else { vec![book.clone(), book] };
-                (nearest, kernels.hierarchical_codes(&stages, rows.view()).unwrap().value)
+                kernels.quantize(&book, rows.view()).unwrap().value
             })
         });
     }

@@ -3,11 +3,12 @@
 
 use std::fmt::Write as _;
 
+use tensor_kernels::conflicts::MIN_EXPONENT;
 use tensor_kernels::{
     ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DeltaWindow, DensePairs,
     DenseView, HalfKind, Int8Mode, KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels,
-    KeySets, MIN_EXPONENT, Measure, Metric, Neighbor, Pairs, Point, PreparedSparse, RecentEntries, Region,
-    ScoredPair, Similarity, SparseBatch, SparseJoinOptions, SparseVec, StreamRate, Threshold, Thresholds,
+    KeySets, Measure, Metric, Neighbor, Pairs, Point, PreparedSparse, RecentEntries, Region, ScoredPair,
+    Similarity, SparseBatch, SparseJoinOptions, SparseVec, StreamRate, Threshold, Thresholds,
     ThresholdsBuilder, Wanted, independent_set,
 };
 
@@ -353,7 +354,8 @@ fn prepared_pair(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, Kern
         SparseVec::new(DIM as u32, positions.to_vec(), values.to_vec()).map(PreparedSparse::new)
     };
     let rows = (0..ROWS).map(row).collect::<Result<Vec<_>, _>>()?;
-    let scores = kernels.prepared_one_to_many(&rows[0], &rows)?.value;
+    let scores =
+        rows.iter().map(|row| kernels.prepared_pair(&rows[0], row)).collect::<Result<Vec<_>, _>>()?;
     Ok(scores
         .iter()
         .flat_map(|scores| {

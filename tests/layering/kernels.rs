@@ -1,6 +1,7 @@
 //! Each kernel has one folder, with its operations and a reference that is independent of them.
 
-use tensor_kernels::{BackendKind, OPERATIONS};
+use tensor_kernels::BackendKind;
+use tensor_kernels::internal::OPERATIONS;
 
 use crate::layers::{code, names_after};
 use crate::{root, sources};

@@ -377,7 +377,7 @@ fn every_operation_of_the_catalogue_is_measured_under_its_name() {
     let record: Record = serde_json::from_slice(&output.stdout).unwrap();
     let measured: BTreeSet<&str> = record.cases.iter().map(|case| case.workload.as_str()).collect();
     let catalogue: BTreeSet<&str> =
-        tensor_kernels::OPERATIONS.iter().map(|operation| operation.name).collect();
+        tensor_kernels::internal::OPERATIONS.iter().map(|operation| operation.name).collect();
     assert_eq!(measured, catalogue);
 }
 

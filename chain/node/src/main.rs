@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand};
-use tensor_kernels::allocator::Watched;
+use tensor_kernels::internal::allocator::Watched;
 use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::exit::{Exit, Failure};
 use tensor_node::{commands, logging};

@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 use tensor_datasets::tasks::{self, PairOptions, RowMetric};
-use tensor_kernels::batched::{Batch, BatchError, Pass, Store};
+use tensor_kernels::internal::batched::{self, Batch, BatchError, Pass, Store};
 use tensor_kernels::{Control, SearchRows};
 
 use crate::engine::Engine;
@@ -140,7 +140,7 @@ pub(crate) fn run_batch<'py>(
 
     let reply = engine.run_any(py, usize::MAX, |kernels| {
         let batch = Batch { shared: shared.searchable()?, rows: rows.searchable()?, metric, threshold };
-        let reply = kernels.run_batch(postcard::from_bytes(task).map_err(unreadable)?, batch)?;
+        let reply = batched::run_batch(kernels, postcard::from_bytes(task).map_err(unreadable)?, batch)?;
         Ok((postcard::to_vec(&reply).map_err(Error::runtime)?, None))
     })?;
     Ok(PyBytes::new(py, &reply))

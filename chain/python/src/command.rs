@@ -4,7 +4,7 @@ use std::alloc::System;
 use std::ffi::OsString;
 
 use pyo3::{Python, pyfunction};
-use tensor_kernels::allocator::Watched;
+use tensor_kernels::internal::allocator::Watched;
 
 /// Lets the command end with a message when memory runs out. Until it runs, this is just the system's allocator.
 #[global_allocator]

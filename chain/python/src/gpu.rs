@@ -58,6 +58,7 @@ mod backend {
 
     use pyo3::Python;
     use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, Gpu, LazyGpu, Options};
+    use tensor_kernels::internal::on_slow_accelerator;
     use tensor_kernels::{Kernels, Selector};
 
     use super::DeviceWarnings;
@@ -82,7 +83,7 @@ mod backend {
         if let Some(warning) = gpu.adapter().software_warning().filter(|_| !is_wanted) {
             SOFTWARE_WARNING.call_once(|| warnings.receiver()(&warning));
         }
-        Ok(cpu.with_accelerator(Arc::new(gpu)).on_slow_accelerator(warnings.receiver()))
+        Ok(on_slow_accelerator(cpu.with_accelerator(Arc::new(gpu)), warnings.receiver()))
     }
 
     /// Loads no driver until there is enough work to repay that.

@@ -8,7 +8,8 @@ use numpy::ndarray::Array2;
 use numpy::{IntoPyArray, PyArray1, PyArray2};
 use pyo3::prelude::*;
 use tensor_datasets::tasks::{self, Batches, FEW_QUERIES, RecallReport, SearchOptions, Tables, WhyExact};
-use tensor_kernels::{ExactReason, Hit, KernelError, Kernels, Neighbor, Run, RunInfo};
+use tensor_kernels::searching::ExactReason;
+use tensor_kernels::{Hit, KernelError, Kernels, Neighbor, Run, RunInfo};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};

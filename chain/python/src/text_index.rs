@@ -4,7 +4,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::tasks::{RowsView, select_sparse};
 use tensor_datasets::{Terms, Vectorizer};
-use tensor_kernels::working_memory::sparse_index_bytes;
+use tensor_kernels::internal::working_memory::sparse_index_bytes;
 use tensor_kernels::{SparseIndex, SparseMetric};
 
 use crate::engine::{Engine, control_of};

@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::{AtomicIoError, atomic_write};
-use tensor_kernels::{Calibration, Selector};
+use tensor_kernels::Selector;
+use tensor_kernels::devices::Calibration;
 
 /// The file, in the folder of the cache.
 const FILE: &str = "gpu-calibration.json";

@@ -3,9 +3,8 @@
 use std::ops::AddAssign;
 
 use serde::Serialize;
-use tensor_kernels::{
-    ConflictClass, ConflictCounts, DeltaBatch, DeltaVector, KernelError, Kernels, Rule, Thresholds,
-};
+use tensor_kernels::conflicts::ConflictCounts;
+use tensor_kernels::{ConflictClass, DeltaBatch, DeltaVector, KernelError, Kernels, Rule, Thresholds};
 
 /// Pairs of deltas by class. Conflicting pairs are split by what they have in common: direction
 /// (|cosine| at or above the threshold) or positions (Jaccard index at or above it).

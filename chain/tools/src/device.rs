@@ -23,7 +23,8 @@ pub fn open(config: &Config) -> Result<Kernels, Failure> {
         (Device::Simd, None) => CpuLevel::best(),
         (Device::Simd, Some(level)) if level != CpuLevel::Scalar => level,
         (device, Some(level)) => {
-            let message = format!("device {device:?} contradicts {}={level}", tensor_kernels::ISA_ENV);
+            let message =
+                format!("device {device:?} contradicts {}={level}", tensor_kernels::devices::ISA_ENV);
             return Err(Failure::new(Exit::NoDevice, message));
         }
     };
@@ -90,6 +91,7 @@ mod gpu {
     use std::sync::{Arc, Once};
 
     use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, Gpu, LazyGpu, Options};
+    use tensor_kernels::internal::on_slow_accelerator;
 
     use super::{Config, Exit, Failure, Kernels};
     use crate::config::OnFallback;
@@ -110,7 +112,7 @@ mod gpu {
         if let Some(warning) = gpu.adapter().software_warning().filter(|_| !is_wanted) {
             warn_once(&SOFTWARE_WARNING)(&warning);
         }
-        Ok(kernels.with_accelerator(Arc::new(gpu)).on_slow_accelerator(warn_once(&SLOWDOWN_WARNING)))
+        Ok(on_slow_accelerator(kernels.with_accelerator(Arc::new(gpu)), warn_once(&SLOWDOWN_WARNING)))
     }
 
     /// Asks the most promising GPU for what it is faster at.

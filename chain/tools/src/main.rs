@@ -4,7 +4,7 @@
 use std::alloc::System;
 use std::process::ExitCode;
 
-use tensor_kernels::allocator::Watched;
+use tensor_kernels::internal::allocator::Watched;
 
 #[global_allocator]
 static ALLOCATOR: Watched<System> = Watched(System);

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::{env, fs, panic};
 
 use tensor_datasets::files::fits_in_memory;
-use tensor_kernels::allocator;
+use tensor_kernels::internal::allocator;
 
 use crate::exit::Exit;
 use crate::interrupt;

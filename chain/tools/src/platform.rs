@@ -77,7 +77,7 @@ mod windows {
     use std::path::Path;
 
     use same_file::Handle;
-    use tensor_kernels::files::Directory;
+    use tensor_kernels::internal::files::Directory;
 
     pub(crate) fn duplicate(stream: impl AsHandle) -> io::Result<File> {
         stream.as_handle().try_clone_to_owned().map(File::from)

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::AtomicIoError;
-use tensor_kernels::files::{Directory, ignore_unsupported, replace, sync_file};
+use tensor_kernels::internal::files::{Directory, ignore_unsupported, replace, sync_file};
 
 use crate::interrupt::Temporary;
 use crate::platform::has_advisory_locks;

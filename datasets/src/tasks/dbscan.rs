@@ -2,7 +2,7 @@
 //!
 //! Dense rows go to a kernel that skips the pairs within a cluster. All others pass their pairs through the same rules.
 
-use tensor_kernels::grouping::{Density, RowGroups};
+use tensor_kernels::internal::grouping::{Density, RowGroups, grouping};
 use tensor_kernels::{Decimal, KernelError, Kernels, RecallTarget, SparseMetric, Threshold};
 
 use super::frontend::Frontend;
@@ -139,7 +139,7 @@ fn find_groups<F: Frontend>(
     }
 
     let block = BlockRows { first: Selection::all(rows), second: None };
-    kernels.grouping(rows.rows(), density)?.run(|grouping, share| {
+    grouping(kernels, rows.rows(), density)?.run(|grouping, share| {
         pairs_in_block(task, &kernels.part(share), block, options, Method::ByOptions, &mut |pairs| {
             grouping.add(pairs);
             Ok(())

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use tensor_kernels::{ExactReason, Metric, SearchRows, WithRecall};
+use tensor_kernels::searching::ExactReason;
+use tensor_kernels::{Metric, SearchRows, WithRecall};
 
 use super::metric::RowMetric;
 use super::rows::RowsView;

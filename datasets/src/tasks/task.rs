@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tensor_kernels::working_memory::sparse_index_bytes;
+use tensor_kernels::internal::working_memory::{self, sparse_index_bytes};
 use tensor_kernels::{BackendKind, Kernels, RunInfo, SparseBatch, Threads};
 
 use super::frontend::Frontend;
@@ -19,7 +19,7 @@ const PAIRS_PER_ROW: f64 = 1_000.0;
 /// The same kernels, which check their memory against the limits of the system, of a container and of `ulimit`.
 #[must_use]
 pub fn with_memory_budget(kernels: &Kernels) -> Kernels {
-    kernels.clone().with_memory_budget(available_memory)
+    working_memory::with_memory_budget(kernels.clone(), available_memory)
 }
 
 /// How a task was done.

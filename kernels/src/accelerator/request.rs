@@ -69,7 +69,7 @@ pub enum Request<'a> {
 }
 
 impl Request<'_> {
-    /// The operation's name in the [catalogue](crate::OPERATIONS).
+    /// The operation's name in the counts of [`Kernels::asked`](crate::Kernels::asked).
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {

@@ -9,8 +9,8 @@ use crate::approximate::pairs::{self, Outcome};
 use crate::planner::corpus::Corpus;
 use crate::run::Run;
 use crate::types::{
-    DensePairs, ExactReason, KernelError, Metric, Neighbor, RecallTarget, ScoredPair, SearchRows, Threshold,
-    WithRecall,
+    DensePairs, ExactReason, KernelError, Metric, Neighbor, Query, RecallTarget, ScoredPair, SearchRows,
+    Threshold, WithRecall,
 };
 
 impl Kernels {
@@ -20,10 +20,11 @@ impl Kernels {
     /// The scores are those of [`search`](Self::search). The answer depends only on the arguments, not on the level or
     /// the threads. The work grows about linearly with the rows, and goes on until a sample of 1,024 distinct rows has
     /// the target's share of its true neighbours, with two standard errors to spare. Where the method gains nothing,
-    /// the answer is [exact](crate::ExactReason).
+    /// the answer is [exact](crate::searching::ExactReason).
     ///
     /// ```
-    /// use tensor_kernels::{DenseView, ExactReason, Kernels, Metric, RecallTarget};
+    /// use tensor_kernels::searching::ExactReason;
+    /// use tensor_kernels::{DenseView, Kernels, Metric, RecallTarget};
     /// let rows = DenseView::new(&[1.0, 0.0, 0.0, 1.0, 0.6, 0.8], 3, 2)?;
     /// let target = RecallTarget::new(0.95)?.seed(7);
     /// let nearest = Kernels::detect()?.approximate_neighbors(rows, Metric::Cosine, 1, None, target)?.value;
@@ -52,8 +53,8 @@ impl Kernels {
         };
 
         let with_own_row = Some(k.saturating_add(1));
-        let (mut run, _stats) =
-            self.search_with_stats(&Corpus::unpacked(rows), rows, metric, with_own_row, threshold)?;
+        let query = Query { k: with_own_row, threshold, ..Query::new(metric) };
+        let mut run = self.nearest(&Corpus::unpacked(rows), rows, &query)?;
         for (row, nearest) in (0..).zip(&mut run.value) {
             nearest.retain(|near| near.row != row);
             nearest.truncate(k);
@@ -66,10 +67,11 @@ impl Kernels {
     ///
     /// This is [`approximate_neighbors`](Self::approximate_neighbors) for two large tables, with the same guarantees.
     /// The recall is measured on 1,024 of the queries, so it holds for queries of any kind. Nothing is kept for
-    /// a later call, and a call with [few queries](crate::ExactReason::FewQueries) is exact.
+    /// a later call, and a call with [few queries](crate::searching::ExactReason::FewQueries) is exact.
     ///
     /// ```
-    /// use tensor_kernels::{DenseView, ExactReason, Kernels, Metric, RecallTarget};
+    /// use tensor_kernels::searching::ExactReason;
+    /// use tensor_kernels::{DenseView, Kernels, Metric, RecallTarget};
     /// let corpus = DenseView::new(&[1.0, 0.0, 0.0, 1.0, 0.6, 0.8], 3, 2)?;
     /// let queries = DenseView::new(&[0.1, 0.9], 1, 2)?;
     /// let target = RecallTarget::new(0.95)?;
@@ -105,8 +107,8 @@ impl Kernels {
         }
 
         let reason = reason.unwrap_or(ExactReason::NoGain);
-        let (mut run, _stats) =
-            self.search_with_stats(&Corpus::unpacked(corpus), queries, metric, Some(k), threshold)?;
+        let query = Query { k: Some(k), threshold, ..Query::new(metric) };
+        let mut run = self.nearest(&Corpus::unpacked(corpus), queries, &query)?;
         run.info.elapsed = start.elapsed();
         Ok(run.map(|found| WithRecall::exact(found, reason)))
     }
@@ -115,7 +117,7 @@ impl Kernels {
     ///
     /// The recall is the mean, over the distinct rows that have partners, of the share of those that was found. It is
     /// an estimate, from a sample and from how little the last round of the work added. The answer depends only on the
-    /// arguments, and is [exact](crate::ExactReason) where the method gains nothing.
+    /// arguments, and is [exact](crate::searching::ExactReason) where the method gains nothing.
     ///
     /// ```
     /// use tensor_kernels::{DensePairs, DenseView, Kernels, Metric, RecallTarget};

@@ -61,17 +61,6 @@ impl Kernels {
         })
     }
 
-    /// How this many queries, or left rows of a join, are compared with `corpus`, for reports: "bit planes" or
-    /// "popcount scan".
-    #[must_use]
-    pub fn bit_method(&self, corpus: BitView<'_>, queries: usize) -> &'static str {
-        if self.kind() != BackendKind::Scalar && uses_planes(corpus, queries, self.budget()) {
-            "bit planes"
-        } else {
-            "popcount scan"
-        }
-    }
-
     /// The pairs of rows with a Hamming distance of at most `threshold`, or a Jaccard index of at least that, in
     /// ascending order of (left, right). Scores and cost are those of [`search_bits`](Self::search_bits).
     ///
@@ -123,5 +112,16 @@ impl Kernels {
             self.engine.bit_join(&self.pool, pairs, threshold, cancellation, &mut give)
         })?;
         Ok(self.ran(flow, start))
+    }
+}
+
+/// How this many queries, or left rows of a join, are compared with `corpus`, for reports: "bit planes" or
+/// "popcount scan".
+#[must_use]
+pub fn bit_method(kernels: &Kernels, corpus: BitView<'_>, queries: usize) -> &'static str {
+    if kernels.kind() != BackendKind::Scalar && uses_planes(corpus, queries, kernels.budget()) {
+        "bit planes"
+    } else {
+        "popcount scan"
     }
 }

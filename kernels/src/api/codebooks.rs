@@ -2,7 +2,6 @@
 
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
-use crate::kmeans::residual::{HierarchicalCodes, hierarchical_codes};
 use crate::kmeans::stream::KMeansStream;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 use crate::run::Run;
@@ -12,7 +11,7 @@ use crate::types::{
 
 impl Kernels {
     /// The nearest entry of each row by the codebook's metric, ties to the lowest entry; `None` if the codebook is
-    /// empty. [`residual`](crate::residual) gives the row minus its entry.
+    /// empty. [`residual`](crate::clustering::residual) gives the row minus its entry.
     ///
     /// Agreement: exact. Shape: `rows × dim`, `k × dim` → one entry a row. Cost: O(rows · k · dim).
     ///
@@ -56,23 +55,6 @@ impl Kernels {
             |accelerator| accelerator.quantize_deltas(book, deltas, metric),
             || self.run(|engine| engine.quantize_deltas(book, deltas, metric)),
         ))
-    }
-
-    /// Residual quantisation: each codebook quantises the residual of the ones before it.
-    ///
-    /// Agreement: exact. Shape: `rows × dim` → one code a stage and row, and the last residuals.
-    ///
-    /// # Errors
-    /// A codebook of another dimension or without entries; a residual that leaves the range of f32.
-    pub fn hierarchical_codes(
-        &self,
-        books: &[Codebook],
-        rows: DenseView<'_>,
-    ) -> Result<Run<HierarchicalCodes>, KernelError> {
-        self.run(|engine| {
-            hierarchical_codes(books, rows, |book, rows| engine.quantize(book, rows, Cancellation::NONE))
-        })
-        .transpose()
     }
 
     /// Greedy k-means++ (Arthur and Vassilvitskii 2007) and Lloyd's iteration on f32 rows.

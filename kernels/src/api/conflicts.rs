@@ -1,16 +1,12 @@
 //! Conflict classes of all pairs: of sparse rows by all rules, and of dense rows by cosine alone.
 
-use std::ops::ControlFlow;
-use std::sync::{Mutex, PoisonError};
-
 use super::{Kernels, same_len};
 use crate::accelerator::Request;
 use crate::exact::ConflictInput;
 use crate::run::{Fallback, Run};
-use crate::sparse::variant::Explanation;
 use crate::types::{
-    Cancellation, ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KernelError, KeySets,
-    Thresholds, Vectors,
+    Cancellation, ClassMatrix, ConflictCounts, ConflictList, CosineRows, KernelError, KeySets, Thresholds,
+    Vectors,
 };
 
 impl Kernels {
@@ -103,63 +99,6 @@ impl Kernels {
         })
     }
 
-    /// Streams the pairs that are not orthogonal to `sink` in chunks; otherwise as
-    /// [`conflict_matrix`](Self::conflict_matrix).
-    ///
-    /// Each chunk is sorted by (left, right) and each pair is in one chunk. Chunks arrive from several threads in any
-    /// order, and memory is proportional to a chunk. If `sink` returns `Break`, the scan stops and returns `Break`;
-    /// calls in flight still finish.
-    ///
-    /// # Errors
-    /// Key sets for another number of rows.
-    pub fn conflict_rows(
-        &self,
-        vectors: Vectors<'_>,
-        keys: Option<&KeySets>,
-        thresholds: &Thresholds,
-        sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
-    ) -> Result<Run<ControlFlow<()>>, KernelError> {
-        let input = ConflictInput::all_pairs(vectors, keys)?;
-        self.watched(|cancellation| {
-            self.run_sized(input.size(), |engine| {
-                engine.conflict_rows(&input, thresholds, sink, cancellation)
-            })
-        })
-    }
-
-    /// As [`conflict_matrix`](Self::conflict_matrix), but refuses to list more than `limit` pairs.
-    ///
-    /// # Errors
-    /// Key sets for another number of rows; [`KernelError::TooLarge`] with `limit + 1` as soon as there are more.
-    pub fn conflict_matrix_within(
-        &self,
-        vectors: Vectors<'_>,
-        keys: Option<&KeySets>,
-        thresholds: &Thresholds,
-        limit: usize,
-    ) -> Result<Run<ConflictList>, KernelError> {
-        let listed = Mutex::new(Vec::new());
-        let sink = |pairs: &[ConflictPair]| {
-            let mut listed = listed.lock().unwrap_or_else(PoisonError::into_inner);
-            if pairs.len() > limit.saturating_sub(listed.len()) {
-                return ControlFlow::Break(());
-            }
-            listed.extend_from_slice(pairs);
-            ControlFlow::Continue(())
-        };
-
-        let run = self.conflict_rows(vectors, keys, thresholds, &sink)?;
-        if run.value.is_break() {
-            let what = "pairs that are not orthogonal";
-            let got = limit.saturating_add(1);
-            return Err(KernelError::TooLarge { what, got, limit });
-        }
-
-        let mut pairs = listed.into_inner().unwrap_or_else(PoisonError::into_inner);
-        pairs.sort_unstable();
-        Ok(run.map(|_| ConflictList::triangle(vectors.rows(), pairs)))
-    }
-
     /// Classes of all pairs i < j of dense rows by direction alone: rules 4, 6, 7 and 9 of
     /// [`ConflictClass`](crate::ConflictClass), and orthogonal where a row is zero. Dense rows use every position, so
     /// by rule 5 all of them would conflict: it is left out, and so are the rules about keys.
@@ -234,13 +173,6 @@ impl Kernels {
             |accelerator| accelerator.cosine_conflicts(rows, thresholds),
             || self.run(|engine| engine.cosine_conflicts(rows, thresholds, cancellation)),
         )
-    }
-
-    /// Which algorithm [`conflict_matrix`](Self::conflict_matrix) would use and why; `None` if the backend has only
-    /// one.
-    #[must_use]
-    pub fn explain_conflicts(&self, vectors: Vectors<'_>) -> Option<Explanation> {
-        self.engine.explain_conflicts(&ConflictInput::triangle(vectors, None))
     }
 
     fn run_conflict_matrix(

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::{
-    Codebook, ConflictInput, Control, DenseView, Index, Isa, KernelError, Kernels, Metric, Pairs, Similarity,
+    ConflictInput, Control, DenseView, Index, Isa, KernelError, Kernels, Metric, Pairs, Similarity,
     SparseBatch, SparseIndex, SparseMetric, Threads, Thresholds, Wanted,
 };
 
@@ -92,13 +92,12 @@ fn calls_that_cannot_be_cancelled_run_to_their_end() {
     let rows = DenseView::new(&[3.0, 4.0, 4.0, 3.0], 2, 2).unwrap();
     let sparse = SparseBatch::view(2, &[0, 2, 4], &[0, 1, 0, 1], &[3.0, 4.0, 4.0, 3.0]).unwrap();
     let inputs = [ConflictInput::all_pairs((&sparse).into(), None).unwrap()];
-    let books = [Codebook::new(Metric::L2, 2, 2, vec![4.0, 3.0, 3.0, 4.0]).unwrap()];
     let at = Thresholds::default();
     let cancelled = Control::new();
     cancelled.cancel();
     let results = |k: &Kernels| {
         let conflicts = (k.conflict_matrices(&inputs, &at).value, k.cosine_conflicts(rows, &at).value);
-        (conflicts, k.cosine_classes(rows, &at).value, k.hierarchical_codes(&books, rows).unwrap().value)
+        (conflicts, k.cosine_classes(rows, &at).value)
     };
     for kernels in backends() {
         assert_eq!(results(&kernels.with_control(&cancelled)), results(&kernels), "{kernels:?}");

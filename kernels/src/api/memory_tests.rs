@@ -3,6 +3,8 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+use crate::internal::bit_method;
+use crate::internal::working_memory::with_memory_budget;
 use crate::types::AvailableMemory;
 use crate::{
     BitMetric, BitView, Control, DensePairs, DenseView, Index, IndexError, KMeansFitOptions, KMeansInit,
@@ -27,7 +29,7 @@ fn work_that_cannot_fit_is_refused_before_it_starts() {
     let values = values();
     let rows = DenseView::new(&values, ROWS, DIM).unwrap();
     let control = Control::new();
-    let kernels = Kernels::detect().unwrap().with_memory_budget(|| physical(MIB)).with_control(&control);
+    let kernels = with_memory_budget(Kernels::detect().unwrap(), || physical(MIB)).with_control(&control);
 
     let fit = KMeansFitOptions { metric: Metric::Cosine, ..KMeansFitOptions::new(200) };
     let target = RecallTarget::new(0.9).unwrap().even_if_small();
@@ -80,7 +82,7 @@ fn doing_without_optional_structures_changes_no_answer() {
     };
 
     let kernels = Kernels::detect().unwrap();
-    let tight = kernels.clone().with_memory_budget(|| physical(8 * MIB));
-    assert_eq!(tight.bit_method(bits, 100), "popcount scan");
+    let tight = with_memory_budget(kernels.clone(), || physical(8 * MIB));
+    assert_eq!(bit_method(&tight, bits, 100), "popcount scan");
     assert!(answers(&tight) == answers(&kernels));
 }

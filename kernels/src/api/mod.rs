@@ -8,8 +8,8 @@
 //! 4. otherwise calls the [`Engine`], in the pool unless the call is small.
 
 mod approximate;
-mod batched;
-mod bits;
+pub(crate) mod batched;
+pub(crate) mod bits;
 mod check_regions;
 mod codebooks;
 mod conflict_chunks;
@@ -21,7 +21,8 @@ mod delegated_search;
 mod dense_join;
 mod dispatch;
 mod formats;
-mod groups;
+pub(crate) mod groups;
+pub(crate) mod hooks;
 mod isa_setting;
 mod ivf;
 mod join_stream;
@@ -47,10 +48,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use self::dispatch::{Accelerated, Offer, SlowdownReport};
-use crate::accelerator::host::{self, HostTimes};
+use self::dispatch::{Accelerated, Offer};
 use crate::accelerator::selector::{Processors, Selector};
 use crate::accelerator::{Accelerator, Request};
 use crate::backend::Engine;
@@ -59,7 +59,7 @@ use crate::platform::isa::Isa;
 use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
 use crate::sparse::scan::is_small;
-use crate::types::{AvailableMemory, Cancellation, Control, KernelError, MemoryBudget};
+use crate::types::{Cancellation, Control, KernelError, MemoryBudget};
 
 /// A backend and its worker threads. Cheap to clone; share one for the whole program.
 ///
@@ -145,17 +145,6 @@ impl Kernels {
         self
     }
 
-    /// Warns once, before the work, if an accelerator without a selector is expected to take many times as long as the
-    /// CPU. No effect without an accelerator.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn on_slow_accelerator(mut self, warn: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        if let Some(accelerated) = &mut self.accelerated {
-            accelerated.slowdown = Some(Arc::new(SlowdownReport::new(warn)));
-        }
-        self
-    }
-
     /// A handle on the same threads whose long calls report their progress to `control`, and return
     /// [`KernelError::Cancelled`] soon after it is cancelled. An output buffer then holds unspecified values.
     ///
@@ -169,24 +158,12 @@ impl Kernels {
     }
 
     /// A handle for the next step of some work, with a [`part`](Control::part) of the control if there is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn part(&self, share: f64) -> Cow<'_, Self> {
         match self.control() {
             Some(control) if share < 1.0 => Cow::Owned(self.with_control(&control.part(share))),
             _ => Cow::Borrowed(self),
         }
-    }
-
-    /// Makes calls check their memory against what is `available`.
-    ///
-    /// They do without what only saves time, and return [`KernelError::OverBudget`] before work that cannot fit. No
-    /// answer changes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_memory_budget(mut self, available: fn() -> AvailableMemory) -> Self {
-        self.cancellation.budget = MemoryBudget::new(available);
-        self
     }
 
     pub(crate) const fn budget(&self) -> MemoryBudget {
@@ -230,17 +207,6 @@ impl Kernels {
     #[must_use]
     pub fn asked(&self) -> BTreeMap<(&'static str, Option<Fallback>), u64> {
         self.accelerated.as_ref().map(Accelerated::asked).unwrap_or_default()
-    }
-
-    /// Makes a call on a worker thread, and reports where that thread spent the time that `clock` counts. With one
-    /// thread, that is all of the host's work.
-    #[doc(hidden)]
-    pub fn profile_host<T: Send>(
-        &self,
-        clock: fn() -> Duration,
-        call: impl FnOnce() -> T + Send,
-    ) -> (T, HostTimes) {
-        self.install(|| host::profile(clock, call))
     }
 
     /// Which kind of backend this runs on the CPU.

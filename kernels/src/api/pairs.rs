@@ -6,7 +6,6 @@ use std::ops::ControlFlow;
 use super::{Kernels, same_dim};
 use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
-use crate::sparse::variant::Explanation;
 use crate::types::{
     Decimal, KernelError, Measure, PairScores, Pairs, PreparedSparse, ScoredPair, Similarity, SparseBatch,
     SparseJoinOptions, SparseVec,
@@ -103,23 +102,6 @@ impl Kernels {
         })
     }
 
-    /// Which variant a scan by [`all_pairs`](Self::all_pairs) would use and why; `None` if the backend has only one.
-    /// Whether a prefix filter replaces the scan depends on the threshold: see
-    /// [`explain_sparse_join`](Self::explain_sparse_join).
-    ///
-    /// ```
-    /// use tensor_kernels::{Kernels, Pairs, Similarity, SparseBatch};
-    /// let batch = SparseBatch::view(4, &[0, 2, 3], &[0, 1, 0], &[3.0, 4.0, 1.0])?;
-    /// if let Some(why) = Kernels::detect()?.explain_all_pairs(&Pairs::of(&batch), Similarity::Cosine) {
-    ///     println!("{why}"); // e.g. touched lists: 1 pairs share 1.000 positions on average; …
-    /// }
-    /// # Ok::<(), tensor_kernels::KernelError>(())
-    /// ```
-    #[must_use]
-    pub fn explain_all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
-        self.engine.explain_all_pairs(pairs, similarity)
-    }
-
     /// A measure of each listed pair of a row of `left` and a row of `right`.
     ///
     /// Agreement: exact: f64 sums in ascending position. Shape: p pairs in, p scores out. Cost: O(nnz) a pair.
@@ -185,20 +167,5 @@ impl Kernels {
     ) -> Result<PairScores, KernelError> {
         same_dim(right.vector().dim() as usize, left.vector().dim() as usize)?;
         Ok(self.engine.prepared_pair(left, right))
-    }
-
-    /// [`prepared_pair`](Self::prepared_pair) of one vector with each of many.
-    ///
-    /// # Errors
-    /// As [`prepared_pair`](Self::prepared_pair).
-    pub fn prepared_one_to_many(
-        &self,
-        query: &PreparedSparse,
-        rows: &[PreparedSparse],
-    ) -> Result<Run<Vec<PairScores>>, KernelError> {
-        for row in rows {
-            same_dim(row.vector().dim() as usize, query.vector().dim() as usize)?;
-        }
-        Ok(self.run(|engine| engine.prepared_one_to_many(query, rows)))
     }
 }

@@ -3,10 +3,11 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+use crate::clustering::LloydReason;
 use crate::{
     BitIndex, BitMetric, BitView, Control, Corpus, CpuLevel, DenseView, Index, KMeansFitOptions, KMeansInit,
-    Kernels, LloydReason, LocalKMeansOptions, Metric, Query, SearchMethod, SparseBatch, SparseIndex,
-    SparseMetric, Threads, TrainMethod, TrainOptions,
+    Kernels, LocalKMeansOptions, Metric, Query, SearchMethod, SparseBatch, SparseIndex, SparseMetric,
+    Threads, TrainMethod, TrainOptions,
 };
 
 const DIM: usize = 32;

@@ -9,7 +9,7 @@ use crate::planner::{Context, SearchJob};
 use crate::run::Run;
 use crate::types::{
     Answers, Cancellation, Filter, FloatSlice, Goal, IdFilter, KernelError, Metric, Neighbor, Query, RowMask,
-    SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Wanted,
+    SearchOptions, SearchRows, SearchSpec, Threshold, Wanted,
 };
 
 impl Kernels {
@@ -133,11 +133,10 @@ impl Kernels {
         let Goal { k, threshold } = options.wanted.into();
         let filter = options.only.map(Filter::Mask);
         let query = Query { k, threshold, filter, ..Query::new(options.metric) };
-        let run = self.query(corpus, queries, &query)?;
-        Ok(run.map(|answers| answers.nearest))
+        self.nearest(corpus, queries.into(), &query)
     }
 
-    /// [`search_with_stats`](Self::search_with_stats) in `rows × dim` values that are not checked yet, and are searched
+    /// [`query`](Self::query) in `rows × dim` values that are not checked yet, and are searched
     /// only once.
     ///
     /// Making a view reads all values, which takes as long as searching them for a few queries. This checks them during
@@ -182,8 +181,7 @@ impl Kernels {
         }
 
         let corpus = Corpus::unpacked(values.checked(rows, dim)?);
-        let (run, _stats) = self.search_with_stats(&corpus, queries, metric, k, threshold)?;
-        Ok(run)
+        self.nearest(&corpus, queries, &Query { k, threshold, ..Query::new(metric) })
     }
 
     /// For each query, every row at least as near as `threshold`: a dot product or cosine of at least that, or a
@@ -208,26 +206,17 @@ impl Kernels {
         metric: Metric,
         threshold: Threshold,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
-        let (run, _stats) = self.search_with_stats(corpus, queries, metric, None, Some(threshold))?;
-        Ok(run)
+        self.nearest(corpus, queries.into(), &Query::new(metric).within(threshold))
     }
 
-    /// For each query the `k` nearest of the rows within `threshold`, and how many rows each stage of the search left.
-    /// Either limit may be absent; without both, all rows are returned.
-    ///
-    /// # Errors
-    /// As [`search`](Self::search).
-    pub fn search_with_stats<'a>(
+    /// The lists of [`query`](Self::query) alone.
+    pub(super) fn nearest(
         &self,
         corpus: &Corpus<'_>,
-        queries: impl Into<SearchRows<'a>>,
-        metric: Metric,
-        k: Option<usize>,
-        threshold: Option<Threshold>,
-    ) -> Result<(Run<Lists>, SearchStats), KernelError> {
-        let Run { value, info } =
-            self.query(corpus, queries, &Query { k, threshold, ..Query::new(metric) })?;
-        Ok((Run { value: value.nearest, info }, value.stats))
+        vectors: SearchRows<'_>,
+        query: &Query<'_>,
+    ) -> Result<Run<Lists>, KernelError> {
+        Ok(self.query(corpus, vectors, query)?.map(|answers| answers.nearest))
     }
 
     /// For a dense search by a caller that may be outside the pool.

@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use super::Engine;
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
-use crate::sparse::variant::Explanation;
 use crate::types::{
     Cancellation, ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook,
     CosineRows, Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure,
@@ -97,13 +96,6 @@ impl Engine {
         }
     }
 
-    pub(crate) fn explain_conflicts(&self, input: &ConflictInput<'_>) -> Option<Explanation> {
-        match *self {
-            Self::Scalar | Self::Portable => None,
-            Self::Simd(level) => Some(with_job!(input, |job| conflict::matrix::explain(level, job))),
-        }
-    }
-
     pub(crate) fn cosine_classes(
         &self,
         rows: CosineRows<'_>,
@@ -178,13 +170,6 @@ impl Engine {
         }
     }
 
-    pub(crate) fn explain_all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
-        match *self {
-            Self::Scalar | Self::Portable => None,
-            Self::Simd(level) => Some(sparse::join::explain_scan(level, pairs, similarity)),
-        }
-    }
-
     pub(crate) fn delta(&self, rows: &SparseBatch<'_>) -> Result<DeltaBatch, KernelError> {
         match *self {
             Self::Scalar | Self::Portable => convert::reference::delta::delta(rows),
@@ -209,19 +194,6 @@ impl Engine {
         match *self {
             Self::Scalar | Self::Portable => sparse::reference::prepared_pair::prepared_pair(left, right),
             Self::Simd(level) => sparse::prepared_pair::prepared_pair(level, left, right),
-        }
-    }
-
-    pub(crate) fn prepared_one_to_many(
-        &self,
-        query: &PreparedSparse,
-        rows: &[PreparedSparse],
-    ) -> Vec<PairScores> {
-        match *self {
-            Self::Scalar | Self::Portable => {
-                rows.iter().map(|row| sparse::reference::prepared_pair::prepared_pair(query, row)).collect()
-            }
-            Self::Simd(level) => sparse::prepared_pair::prepared_one_to_many(level, query, rows),
         }
     }
 

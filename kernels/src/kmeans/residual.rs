@@ -1,15 +1,13 @@
-//! Residuals, residual quantisation, and the test of whether a delta is near a codebook entry. All backends share these
-//! scalar functions.
+//! Residuals, and the test of whether a delta is near a codebook entry. All backends share these scalar functions.
 
 use crate::exact::DeltaRow;
-use crate::types::{
-    Codebook, ConsensusCodebook, Decimal, DeltaVector, DenseView, KernelError, Neighbor, check_finite,
-};
+use crate::types::{Codebook, ConsensusCodebook, Decimal, DeltaVector, KernelError, check_finite};
 
 /// The residual `vector − centroid` for a codebook entry, each component rounded once to f32.
 ///
 /// ```
-/// use tensor_kernels::{Codebook, Metric, residual};
+/// use tensor_kernels::clustering::residual;
+/// use tensor_kernels::{Codebook, Metric};
 /// let book = Codebook::new(Metric::L2, 2, 2, vec![0.0, 0.0, 1.0, 2.0])?;
 /// assert_eq!(residual(&book, 1, &[1.5, 2.0])?, [0.5, 0.0]);
 /// # Ok::<(), tensor_kernels::KernelError>(())
@@ -27,75 +25,12 @@ pub fn residual(book: &Codebook, entry: usize, vector: &[f32]) -> Result<Vec<f32
     Ok(rest)
 }
 
-/// Codes of residual quantisation: each stage quantises the residual of the stages before it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct HierarchicalCodes {
-    stages: usize,
-    dim: usize,
-    codes: Vec<u32>,
-    residuals: Vec<f32>,
-}
-
-impl HierarchicalCodes {
-    /// Codes of row `row`, one per stage.
-    ///
-    /// # Panics
-    /// If `row` is not below the number of rows that were quantised.
-    #[must_use]
-    pub fn codes(&self, row: usize) -> &[u32] {
-        &self.codes[row * self.stages..(row + 1) * self.stages]
-    }
-
-    /// The residual of row `row` after the last stage.
-    ///
-    /// # Panics
-    /// As [`codes`](Self::codes).
-    #[must_use]
-    pub fn residual(&self, row: usize) -> &[f32] {
-        &self.residuals[row * self.dim..(row + 1) * self.dim]
-    }
-}
-
-/// Residual quantisation of `rows`, stage by stage, by a backend's `quantize`.
-///
-/// # Errors
-/// A codebook of another dimension or without entries; a residual that leaves the range of f32.
-pub(crate) fn hierarchical_codes(
-    books: &[Codebook],
-    rows: DenseView<'_>,
-    quantize: impl Fn(&Codebook, DenseView<'_>) -> Vec<Option<Neighbor>>,
-) -> Result<HierarchicalCodes, KernelError> {
-    let dim = rows.dim();
-    let stages = books.len();
-    let mut residuals: Vec<f32> = rows.iter().flatten().copied().collect();
-    let mut codes = vec![0; rows.rows() * stages];
-
-    for (stage, book) in books.iter().enumerate() {
-        if book.dim() != dim {
-            return Err(KernelError::DimensionMismatch { got: book.dim(), expected: dim });
-        }
-        if book.is_empty() {
-            return Err(no_entry(0, 0));
-        }
-
-        let inputs = DenseView::new(&residuals, rows.rows(), dim)?;
-        let nearest = quantize(book, inputs);
-        // A dimension of 0 has no rows.
-        for (row, (rest, found)) in residuals.chunks_exact_mut(dim.max(1)).zip(nearest).enumerate() {
-            let Some(Neighbor { row: entry, .. }) = found else { return Err(no_entry(0, book.len())) };
-            codes[row * stages + stage] = entry;
-            let next = residual(book, entry as usize, rest)?;
-            rest.copy_from_slice(&next);
-        }
-    }
-    Ok(HierarchicalCodes { stages, dim, codes, residuals })
-}
-
 /// Whether the cosine of a delta and entry `entry` of a consensus codebook is at least the threshold,
 /// decided in integers. A zero vector has cosine 0.
 ///
 /// ```
-/// use tensor_kernels::{ConsensusCodebook, DeltaVector, SparseVec, entry_is_within};
+/// use tensor_kernels::clustering::entry_is_within;
+/// use tensor_kernels::{ConsensusCodebook, DeltaVector, SparseVec};
 /// let book = ConsensusCodebook::new(2, -6, vec![64, 0], 0)?; // one entry: [1, 0]
 /// let delta = DeltaVector::from_sparse(&SparseVec::from_dense(&[3.0, 4.0])?)?;
 /// assert!(entry_is_within(&book, 0, &delta, "0.6".parse()?)?);
@@ -132,7 +67,6 @@ fn no_entry(got: usize, entries: usize) -> KernelError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kmeans::reference;
     use crate::types::{Metric, SparseVec};
     use num_bigint::BigInt;
     use proptest::prelude::*;
@@ -141,33 +75,9 @@ mod tests {
         Codebook::new(Metric::L2, centroids.len() / 2, 2, centroids.to_vec()).unwrap()
     }
 
-    fn quantize(book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
-        reference::quantize::quantize(book, rows, crate::types::Cancellation::NONE)
-    }
-
-    #[test]
-    fn each_stage_quantises_what_the_stages_before_it_left() {
-        let books = [book(&[0.0, 0.0, 8.0, 8.0]), book(&[1.0, 0.0, 0.0, -1.0]), book(&[0.25, 0.25])];
-        let rows = DenseView::new(&[9.5, 8.0, 0.25, -0.75], 2, 2).unwrap();
-        let coded = hierarchical_codes(&books, rows, quantize).unwrap();
-        assert_eq!((coded.codes(0), coded.residual(0)), (&[1, 0, 0][..], &[0.25, -0.25][..]));
-        assert_eq!((coded.codes(1), coded.residual(1)), (&[0, 1, 0][..], &[0.0, 0.0][..]));
-        let none = hierarchical_codes(&[], rows, quantize).unwrap();
-        assert_eq!((none.codes(1), none.residual(1)), (&[][..], &[0.25, -0.75][..]));
-    }
-
     #[test]
     fn refuses_what_does_not_fit() {
         let one = book(&[-1.0, 0.0]);
-        let empty = book(&[]);
-        let rows = DenseView::new(&[1.0], 1, 1).unwrap();
-        let code = |books: &[Codebook], rows| hierarchical_codes(books, rows, quantize);
-        assert_eq!(
-            code(std::slice::from_ref(&one), rows),
-            Err(KernelError::DimensionMismatch { got: 2, expected: 1 })
-        );
-        let rows = DenseView::new(&[1.0, 1.0], 1, 2).unwrap();
-        assert_eq!(code(&[one.clone(), empty], rows), Err(KernelError::NoSuchEntry { got: 0, entries: 0 }));
         assert_eq!(residual(&one, 1, &[1.0, 1.0]), Err(KernelError::NoSuchEntry { got: 1, entries: 1 }));
         assert_eq!(residual(&one, 0, &[1.0]), Err(KernelError::DimensionMismatch { got: 1, expected: 2 }));
         let far = book(&[-f32::MAX, 0.0]);

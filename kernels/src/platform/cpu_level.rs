@@ -103,7 +103,7 @@ impl CpuLevel {
         }
     }
 
-    /// Whether the level uses vectors for an operation of [`OPERATIONS`](crate::OPERATIONS) that has a SIMD version.
+    /// Whether the level uses vectors for the operation of this name, which has a SIMD version.
     /// Otherwise it runs the reference backend's loop.
     #[must_use]
     pub fn vectorizes(self, operation: &str) -> bool {

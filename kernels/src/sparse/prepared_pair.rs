@@ -2,29 +2,15 @@
 //! that remain are looked up by rank.
 
 use pulp::{Simd, WithSimd};
-use rayon::prelude::*;
 
 use super::intersect::windows_of_longer;
 use crate::platform::isa::Level;
 use crate::types::sparse::sparse_score::SharedSums;
 use crate::types::{GROUP, PairScores, PreparedSparse, scores};
 
-/// Pairs of one task. Fixed, so the work is cut the same for every number of threads.
-const PAIRS_PER_TASK: usize = 1_024;
-
 /// The scores of a pair.
 pub(crate) fn prepared_pair(level: Level, a: &PreparedSparse, b: &PreparedSparse) -> PairScores {
     level.dispatch(ScoreOne { a, b })
-}
-
-/// The scores of one vector with each of many.
-pub(crate) fn prepared_one_to_many(
-    level: Level,
-    query: &PreparedSparse,
-    rows: &[PreparedSparse],
-) -> Vec<PairScores> {
-    let task = |rows: &[PreparedSparse]| level.dispatch(ScoreMany { query, rows });
-    rows.par_chunks(PAIRS_PER_TASK).map(task).collect::<Vec<_>>().concat()
 }
 
 struct ScoreOne<'a> {
@@ -38,24 +24,6 @@ impl WithSimd for ScoreOne<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) -> PairScores {
         score(self.a, self.b)
-    }
-}
-
-struct ScoreMany<'a> {
-    query: &'a PreparedSparse,
-    rows: &'a [PreparedSparse],
-}
-
-impl WithSimd for ScoreMany<'_> {
-    type Output = Vec<PairScores>;
-
-    #[inline(always)]
-    fn with_simd<S: Simd>(self, _: S) -> Vec<PairScores> {
-        let mut scored = Vec::with_capacity(self.rows.len());
-        for row in self.rows {
-            scored.push(score(self.query, row));
-        }
-        scored
     }
 }
 

@@ -11,8 +11,6 @@
 //! estimates. Only their ratios matter, and no answer depends on them. `tensor-bench sparse --threads 1` times such
 //! rows as `sparse-even` and `sparse-zipf`.
 
-use std::fmt;
-
 use crate::platform::isa::{Isa, Level};
 
 /// One entry of a list: its product added to an accumulator in cache.
@@ -84,7 +82,7 @@ pub(crate) struct ColumnCounts {
 
 /// An algorithm for all pairs of sparse rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Variant {
+pub(crate) enum Variant {
     /// Inverted lists; only rows that share a position are visited.
     TouchedLists,
     /// Inverted lists; every row is visited once.
@@ -98,7 +96,7 @@ pub enum Variant {
 impl Variant {
     /// The name used in reports.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::TouchedLists => "touched lists",
             Self::InvertedLists => "inverted lists",
@@ -108,59 +106,25 @@ impl Variant {
     }
 }
 
-impl fmt::Display for Variant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
 /// The chosen variant, and the model's estimates for all variants.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Explanation {
+pub(crate) struct Explanation {
     /// The variant that runs.
-    pub variant: Variant,
+    pub(crate) variant: Variant,
     /// Dimensions that occur.
-    pub dimensions: usize,
-    /// How many of them are stored densely.
-    pub dense_dimensions: usize,
-    /// The share of rows that use the least frequent of the dense dimensions.
-    pub least_dense_share: f64,
+    pub(crate) dimensions: usize,
     /// Pairs that share a position, counted once for each position.
-    pub meetings: u64,
+    pub(crate) meetings: u64,
     /// Number of pairs.
-    pub pairs: u64,
+    pub(crate) pairs: u64,
     /// Estimated nanoseconds on one thread for each applicable variant.
-    pub expected_ns: Vec<(Variant, f64)>,
+    pub(crate) expected_ns: Vec<(Variant, f64)>,
 }
 
 impl Explanation {
     /// The same where all dimensions are taken densely whatever the model expects, because rows are few.
     pub(crate) fn directly(self) -> Self {
-        Self {
-            variant: Variant::DenseTile,
-            dense_dimensions: self.dimensions,
-            least_dense_share: 0.0,
-            ..self
-        }
-    }
-}
-
-impl fmt::Display for Explanation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let per_pair = self.meetings as f64 / self.pairs.max(1) as f64;
-        write!(f, "{}: {} pairs share {per_pair:.3} positions on average; ", self.variant, self.pairs)?;
-        if self.dense_dimensions > 0 {
-            let dense = self.dense_dimensions;
-            let all = self.dimensions;
-            let percent = self.least_dense_share * 100.0;
-            write!(f, "{dense} of {all} dimensions dense (in {percent:.1} % of rows or more); ")?;
-        }
-
-        write!(f, "expected")?;
-        for (variant, ns) in &self.expected_ns {
-            write!(f, " {variant} {:.3} ms", ns / 1e6)?;
-        }
-        Ok(())
+        Self { variant: Variant::DenseTile, ..self }
     }
 }
 
@@ -316,12 +280,9 @@ pub(crate) fn choose(
         block: if variant == Variant::TouchedLists { shape.right_rows } else { block_width(wants, dense) },
     };
 
-    let share = |column: &ColumnCounts| f64::from(column.right) / (shape.right_rows as f64).max(1.0);
     let explanation = Explanation {
         variant,
         dimensions: used,
-        dense_dimensions: dense,
-        least_dense_share: columns[..dense].last().map_or(0.0, share),
         meetings: products as u64,
         pairs: costs.pairs as u64,
         expected_ns,

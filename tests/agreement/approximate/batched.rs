@@ -2,8 +2,12 @@
 
 use std::cell::Cell;
 
-use tensor_kernels::batched::{Batch, BatchError, BatchedJoin, Pass, RowBuffer, Store};
-use tensor_kernels::{DensePairs, ExactReason, Metric, ScoredPair, SearchRows, Threshold};
+use tensor_kernels::internal::batched::{
+    Batch, BatchError, BatchedJoin, Pass, RowBuffer, Store, batched_join, find_copies, run_batch,
+    try_batched_approximate_join,
+};
+use tensor_kernels::searching::ExactReason;
+use tensor_kernels::{DensePairs, Metric, ScoredPair, SearchRows, Threshold};
 
 use super::pairs::close_threshold;
 use super::tables::{Kind, Table, noise};
@@ -55,16 +59,16 @@ impl<'a> Copying<'a> {
         let kernels = kernels();
         let join = BatchedJoin { store: self, left, right, metric, threshold };
         let mut exact = Vec::new();
-        kernels.batched_join(join, &mut |pairs| exact.extend(pairs.iter().map(bits))).unwrap();
+        batched_join(&kernels, join, &mut |pairs| exact.extend(pairs.iter().map(bits))).unwrap();
         assert!(
             exact == renumbered(kernels.dense_join(pairs, metric, threshold).unwrap().value),
             "{case}, {metric}"
         );
 
-        let copies = kernels.find_copies(self).unwrap();
+        let copies = find_copies(&kernels, self).unwrap();
         let mut found = Vec::new();
         let sink = &mut |pairs: &[ScoredPair]| found.extend(pairs.iter().map(bits));
-        let got = kernels.try_batched_approximate_join(join, &copies, target(0.99), sink).unwrap().value;
+        let got = try_batched_approximate_join(&kernels, join, &copies, target(0.99), sink).unwrap().value;
         let expected = kernels.approximate_join(pairs, metric, threshold, target(0.99)).unwrap().value;
         assert_eq!((got.recall, got.exact), (expected.recall, expected.exact), "{case}, {metric}");
         let expected = if got.exact.is_some() { Vec::new() } else { renumbered(expected.found) };
@@ -98,7 +102,7 @@ impl Store for Copying<'_> {
                 metric: self.metric,
                 threshold: self.threshold,
             };
-            (pass.collect)(number, kernels.run_batch((pass.task)(number), batch)?)?;
+            (pass.collect)(number, run_batch(&kernels, (pass.task)(number), batch)?)?;
         }
         Ok(())
     }

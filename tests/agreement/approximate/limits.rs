@@ -2,7 +2,8 @@
 
 use std::thread;
 
-use tensor_kernels::{Control, DensePairs, ExactReason, KernelError, Kernels, Metric, RecallTarget};
+use tensor_kernels::searching::ExactReason;
+use tensor_kernels::{Control, DensePairs, KernelError, Kernels, Metric, RecallTarget};
 
 use super::tables::{Kind, Table};
 use super::{kernels, target};

@@ -1,6 +1,7 @@
 //! Neighbours against those of the exact search.
 
-use tensor_kernels::{ByteView, ExactReason, Metric, Neighbor, SearchRows, Threshold, WithRecall};
+use tensor_kernels::searching::ExactReason;
+use tensor_kernels::{ByteView, Metric, Neighbor, SearchRows, Threshold, WithRecall};
 
 use super::tables::{Kind, Table, noise};
 use super::{kernels, target};

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use tensor_kernels::{DensePairs, ExactReason, Metric, ScoredPair, Threshold};
+use tensor_kernels::searching::ExactReason;
+use tensor_kernels::{DensePairs, Metric, ScoredPair, Threshold};
 
 use super::neighbors::nearest;
 use super::tables::{Kind, Table, noise};

@@ -2,8 +2,9 @@
 
 use std::iter::repeat_n;
 
+use tensor_kernels::searching::ExactReason;
 use tensor_kernels::{
-    ByteView, DenseView, ExactReason, KernelError, Metric, RecallTarget, SearchRows, Threshold, WithRecall,
+    ByteView, DenseView, KernelError, Metric, RecallTarget, SearchRows, Threshold, WithRecall,
 };
 
 use super::neighbors::{Lists, assert_answer};

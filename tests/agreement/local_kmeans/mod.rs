@@ -5,9 +5,8 @@ mod leading;
 mod options;
 mod quality;
 
-use tensor_kernels::{
-    KMeans, KMeansFitOptions, KMeansRows, Kernels, LocalKMeans, LocalKMeansOptions, Metric,
-};
+use tensor_kernels::clustering::LocalKMeans;
+use tensor_kernels::{KMeans, KMeansFitOptions, KMeansRows, Kernels, LocalKMeansOptions, Metric};
 
 const DIM: usize = 35;
 

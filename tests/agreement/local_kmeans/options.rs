@@ -2,9 +2,8 @@
 
 use std::thread;
 
-use tensor_kernels::{
-    ByteView, Control, KMeansInit, KernelError, LloydReason, LocalKMeansOptions, Metric, SearchRows,
-};
+use tensor_kernels::clustering::LloydReason;
+use tensor_kernels::{ByteView, Control, KMeansInit, KernelError, LocalKMeansOptions, Metric, SearchRows};
 
 use super::{DIM, attempt, fit, kernels, options, own_labels};
 use crate::approximate::tables::{Kind, Table, noise};

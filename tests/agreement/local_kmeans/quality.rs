@@ -1,6 +1,7 @@
 //! On awkward tables, the inertia is at most 5 % above that of the default method.
 
-use tensor_kernels::{KMeansFitOptions, LloydReason, Metric};
+use tensor_kernels::clustering::LloydReason;
+use tensor_kernels::{KMeansFitOptions, Metric};
 
 use super::{DIM, attempt, fit, kernels, options, own_labels};
 use crate::approximate::tables::{Kind, Table, noise};

@@ -4,7 +4,7 @@
 use memmap2::Advice;
 use memmap2::MmapMut;
 use tensor_kernels::Isa;
-use tensor_kernels::roofs;
+use tensor_kernels::internal::roofs;
 
 use super::limit::{Limit, case, on_each};
 use crate::error::BenchError;

@@ -8,7 +8,7 @@ mod limit;
 mod memory;
 
 use tensor_kernels::Isa;
-use tensor_kernels::roofs::{Unit, arithmetic, common_bits};
+use tensor_kernels::internal::roofs::{Unit, arithmetic, common_bits};
 
 use super::options::Options;
 use crate::error::BenchError;

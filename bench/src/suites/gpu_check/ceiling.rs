@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
-use tensor_kernels::{HostTimes, KernelError, Kernels, Run};
+use tensor_kernels::internal::{HostTimes, profile_host};
+use tensor_kernels::{KernelError, Kernels, Run};
 
 /// No further run starts after this time. A software adapter takes minutes for a large join.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -38,7 +39,7 @@ impl Ceiling {
         let (began, mut turns) = (Instant::now(), Vec::new());
         while turns.len() < most_runs && began.elapsed() < PATIENCE {
             let [(expected, alone), (found, host)] =
-                [cpu, gpu].map(|side| side.profile_host(thread_time, || run(side)));
+                [cpu, gpu].map(|side| profile_host(side, thread_time, || run(side)));
             if found?.value != expected?.value {
                 return Ok(None);
             }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde::Serialize;
-use tensor_kernels::Link;
+use tensor_kernels::devices::Link;
 
 use super::ceiling::Ceiling;
 use crate::error::BenchError;

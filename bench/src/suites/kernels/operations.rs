@@ -124,7 +124,7 @@ fn sparse(bench: &mut Bench, rows: usize, dim: u32, density: f64) -> Result<(), 
         let rows = (0..rows).map(|at| row(at).map(PreparedSparse::new)).collect::<Result<Vec<_>, _>>()?;
         let query = PreparedSparse::new(query);
         beside_the_oracle(bench, &prepared, |kernels| {
-            Ok(kernels.prepared_one_to_many(&query, &rows)?.value)
+            rows.iter().map(|row| kernels.prepared_pair(&query, row)).collect::<Result<Vec<_>, _>>()
         })?;
     }
     let chosen = work("independent_set", "cosine below 0.05, ", (rows as f64, "rows"));

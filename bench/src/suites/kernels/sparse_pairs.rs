@@ -7,7 +7,8 @@ use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
 
 use tensor_kernels::{
-    ConflictClass, ConflictList, ConflictPair, DeltaBatch, KernelError, Kernels, SparseBatch, Thresholds,
+    ConflictChunk, ConflictClass, ConflictList, ConflictPair, DeltaBatch, KernelError, Kernels, SparseBatch,
+    Thresholds,
 };
 
 use crate::error::BenchError;
@@ -93,18 +94,25 @@ struct Streamed {
 impl Streamed {
     fn run(kernels: &Kernels, deltas: &DeltaBatch) -> Result<Self, KernelError> {
         let all = Mutex::new(Self::default());
-        let sink = |pairs: &[ConflictPair]| {
-            let conflicting = pairs.iter().filter(|pair| pair.class == ConflictClass::Conflicting).count();
-            let first = pairs.iter().take_while(|pair| (pair.left as usize) < SAMPLE);
+        let sink = |chunk: ConflictChunk| {
+            let mut own = Self::default();
+            chunk.for_each_pair(|pair| {
+                own.listed += 1;
+                own.conflicting += u64::from(pair.class == ConflictClass::Conflicting);
+                if (pair.left as usize) < SAMPLE {
+                    own.first.push(pair);
+                }
+            });
+
             let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
-            all.listed += pairs.len() as u64;
-            all.conflicting += conflicting as u64;
-            all.first.extend(first);
+            all.listed += own.listed;
+            all.conflicting += own.conflicting;
+            all.first.extend(own.first);
             ControlFlow::Continue(())
         };
-        let _ = kernels.conflict_rows(deltas.into(), None, &Thresholds::default(), &sink)?;
+        let _ = kernels.conflict_chunks(deltas, None, &Thresholds::default(), &sink)?;
         let mut all = all.into_inner().unwrap_or_else(PoisonError::into_inner);
-        // Portions come in any order.
+        // Chunks come in any order.
         all.first.sort_unstable();
         Ok(all)
     }

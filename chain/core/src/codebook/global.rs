@@ -1,8 +1,7 @@
 //! The immutable codebook that all nodes share.
 
-use tensor_kernels::{
-    Codebook, CodebookLookup, Decimal, DenseView, KMeansOptions, Kernels, Metric, residual,
-};
+use tensor_kernels::clustering::residual;
+use tensor_kernels::{Codebook, CodebookLookup, Decimal, DenseView, KMeansOptions, Kernels, Metric};
 
 use super::nearest::{cosine_at_least, distance_within, norm};
 use super::{CodebookError, check_dimension};

@@ -1,6 +1,7 @@
 //! The int8 form of a global codebook, which gives identical results on every node.
 
-use tensor_kernels::{ConsensusCodebook, KernelError, MAX_EXPONENT, MIN_EXPONENT, Metric};
+use tensor_kernels::conflicts::{MAX_EXPONENT, MIN_EXPONENT};
+use tensor_kernels::{ConsensusCodebook, KernelError, Metric};
 
 use super::{CodebookError, GlobalCodebook};
 

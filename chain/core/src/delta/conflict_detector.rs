@@ -7,9 +7,10 @@
 //! The vectors alone decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous`. Additions to one key are
 //! classified in full. Both results are exact on every backend.
 
+use tensor_kernels::conflicts::WindowConflicts;
 use tensor_kernels::{
     ConflictInput, ConflictList, DeltaBatch, DeltaVector, DeltaWindow, KernelError, Kernels, KeySets,
-    Thresholds, ThresholdsBuilder, WindowConflicts,
+    Thresholds, ThresholdsBuilder,
 };
 
 use crate::primitives::kernels::kernel_span;
@@ -121,7 +122,8 @@ pub(crate) fn similarity(a: &DeltaVector, b: &DeltaVector) -> f64 {
 mod tests {
     use super::*;
     use std::sync::Arc;
-    use tensor_kernels::{Accelerator, Fallback, Opened, Request, SparseVec};
+    use tensor_kernels::devices::{Opened, Request};
+    use tensor_kernels::{Accelerator, Fallback, SparseVec};
 
     /// Finds no conflict unless the call is verified, which it declines.
     #[derive(Debug)]

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_kernels::files::sync_file;
+use tensor_kernels::internal::files::sync_file;
 use uuid::Uuid;
 
 use super::platform::{self, Directory};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use tensor_cluster::Timing;
 use tensor_cluster::ticket::Ticket;
+use tensor_kernels::devices::{Opened, Request};
 use tensor_kernels::{
-    Accelerator, ConflictInput, ConflictList, Decimal, Fallback, Kernels, Opened, Request, Thresholds,
-    ThresholdsBuilder,
+    Accelerator, ConflictInput, ConflictList, Decimal, Fallback, Kernels, Thresholds, ThresholdsBuilder,
 };
 use tensor_node::http::{HealthLimits, Token};
 use tensor_node::node::{Node, NodeOptions};

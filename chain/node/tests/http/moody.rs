@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tensor_kernels::{Accelerator, ConflictList, CosineRows, Fallback, Kernels, Opened, Request, Thresholds};
+use tensor_kernels::devices::{Opened, Request};
+use tensor_kernels::{Accelerator, ConflictList, CosineRows, Fallback, Kernels, Thresholds};
 
 #[derive(Debug, Default)]
 pub struct Moody(AtomicBool);

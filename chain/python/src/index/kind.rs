@@ -4,9 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use tensor_datasets::files::{Origin, fits_in_memory};
-use tensor_kernels::{
-    BitIndex, IndexError, Kernels, Probing, Query, RowType, Run, RunInfo, SparseBatch, SparseIndex,
-};
+use tensor_kernels::searching::Probing;
+use tensor_kernels::{BitIndex, IndexError, Kernels, Query, RowType, Run, RunInfo, SparseBatch, SparseIndex};
 
 use super::filter::Among;
 use crate::error::{Error, Result};

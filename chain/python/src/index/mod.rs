@@ -11,7 +11,8 @@ use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tensor_datasets::files::Origin;
-use tensor_kernels::{BitIndex, Kernels, MappedIndex, Probing, SparseIndex};
+use tensor_kernels::searching::Probing;
+use tensor_kernels::{BitIndex, Kernels, MappedIndex, SparseIndex};
 
 use self::filter::PyAmong;
 pub(crate) use self::filter::{IdFilter, plain_ids};

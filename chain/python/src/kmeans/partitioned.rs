@@ -2,7 +2,7 @@
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1, PyReadwriteArray2};
 use pyo3::prelude::*;
-use tensor_kernels::partitioned_kmeans::{Partition, run_seeds, sample};
+use tensor_kernels::internal::partitioned_kmeans::{Partition, run_seeds, sample};
 
 use super::{codebook, with_rows};
 use crate::engine::Engine;

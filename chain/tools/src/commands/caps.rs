@@ -4,11 +4,11 @@ use std::fmt;
 use std::path::PathBuf;
 
 use serde::Serialize;
+use tensor_kernels::devices::{Class, Work};
+use tensor_kernels::internal::{Agreement, OPERATIONS};
 #[cfg(feature = "gpu")]
-use tensor_kernels::{Accelerator, Calibration};
-use tensor_kernels::{
-    Agreement, BackendKind, Class, CpuLevel, Fallback, Isa, Kernels, OPERATIONS, Selector, Work,
-};
+use tensor_kernels::{Accelerator, devices::Calibration};
+use tensor_kernels::{BackendKind, CpuLevel, Fallback, Isa, Kernels, Selector};
 
 use crate::config::Config;
 use crate::device;
@@ -165,7 +165,7 @@ fn is_gpu_disabled(kernels: &Kernels) -> bool {
         && kernels.accelerator().is_some_and(|gpu| gpu.open() == Err(Fallback::Quarantined))
 }
 
-fn operation(kernels: &Kernels, operation: &tensor_kernels::Operation, has_gpu: bool) -> Operation {
+fn operation(kernels: &Kernels, operation: &tensor_kernels::internal::Operation, has_gpu: bool) -> Operation {
     let has = |kind| operation.backends.contains(&kind);
     let is_vectorized = has(kernels.kind()) && kernels.level().vectorizes(operation.name);
     let cpu = if is_vectorized { kernels.kind() } else { BackendKind::Scalar };

@@ -7,7 +7,7 @@ use figment::providers::{Env, Serialized};
 use serde::Serialize;
 use serde_json::Value;
 use tensor_chain::dir::holds_chain;
-use tensor_kernels::ISA_ENV;
+use tensor_kernels::devices::ISA_ENV;
 
 use super::layers::{AsWritten, Named, check_keys, defaults, in_words, origin, read_file};
 use super::{COMMAND_LINE, GlobalArgs, HIDDEN, PREFIX, Raw, SECRETS, variables};

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use tensor_kernels::files::{Directory, ignore_unsupported};
+use tensor_kernels::internal::files::{Directory, ignore_unsupported};
 
 use super::Corpus;
 use super::CorpusError::{self, Output, Usage};

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 
 use tensor_kernels::Control;
-use tensor_kernels::files::{ignore_unsupported, sync_file};
+use tensor_kernels::internal::files::{ignore_unsupported, sync_file};
 
 use super::CorpusError::{self, Output};
 use super::frame::{Framing, Piece};

@@ -2,9 +2,11 @@
 
 use std::cmp::Ordering;
 
-use tensor_kernels::batched::{BatchError, BatchedJoin, Copies, Store};
-use tensor_kernels::grouping::Density;
-use tensor_kernels::working_memory::dense_join_bytes;
+use tensor_kernels::internal::batched::{
+    BatchError, BatchedJoin, Copies, Store, batched_join, equal_among, try_batched_approximate_join,
+};
+use tensor_kernels::internal::grouping::Density;
+use tensor_kernels::internal::working_memory::dense_join_bytes;
 use tensor_kernels::{Kernels, Metric, RecallTarget, ScoredPair, Threshold};
 
 use super::chained_crowds::chain_crowds;
@@ -209,8 +211,9 @@ impl<'a, 't, F: Frontend> BlockJoiner<'a, 't, F> {
         pair: &mut Pair<'_>,
     ) -> Result<bool, F::Error> {
         let join = rows.join_of(lists, self.options.threshold);
-        let run = kernels
-            .try_batched_approximate_join(join, &rows.copies, target, &mut |pairs| pass_on(pairs, pair));
+        let run = try_batched_approximate_join(kernels, join, &rows.copies, target, &mut |pairs| {
+            pass_on(pairs, pair)
+        });
         let run = run.map_err(|error| failure(self.task.frontend, error))?;
         self.task.record_run(run.info);
         self.task.record_recall(RecallReport::of_kernel(&run.value, lists.rows()));
@@ -224,8 +227,9 @@ impl<'a, 't, F: Frontend> BlockJoiner<'a, 't, F> {
         lists: Lists<'_>,
         pair: &mut Pair<'_>,
     ) -> Result<(), F::Error> {
-        let run = kernels
-            .batched_join(rows.join_of(lists, self.options.threshold), &mut |pairs| pass_on(pairs, pair));
+        let run = batched_join(kernels, rows.join_of(lists, self.options.threshold), &mut |pairs| {
+            pass_on(pairs, pair)
+        });
         self.task.record_run(run.map_err(|error| failure(self.task.frontend, error))?.info);
         Ok(())
     }
@@ -326,7 +330,7 @@ impl<F: Frontend> Joiner for BlockJoiner<'_, '_, F> {
                 .set_copies_aside(rows, keep, self.task.threads)
                 .map_err(|error| self.task.frontend.too_large(error)),
             Access::Batched(BatchedRows { copies, .. }) => {
-                let copies = later_copies(&self.kernels.equal_among(copies, rows)?, rows, keep);
+                let copies = later_copies(&equal_among(self.kernels, copies, rows)?, rows, keep);
                 without_copies(rows, &copies);
                 Ok(copies)
             }

@@ -5,8 +5,8 @@ use std::hint::black_box;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use tensor_kernels::batched::{
-    BATCHED_ROW_BYTES, Batch, BatchError, Pass, RowBuffer, Store, batch_row_bytes,
+use tensor_kernels::internal::batched::{
+    BATCHED_ROW_BYTES, Batch, BatchError, Pass, RowBuffer, Store, batch_row_bytes, run_batch,
 };
 use tensor_kernels::{KernelError, Kernels, Metric, SearchRows, Threads, Threshold};
 
@@ -219,7 +219,7 @@ impl Store for LocalStore<'_> {
                 None => self.gather(listed, &mut buffer),
             };
             let batch = Batch { shared, rows, metric: self.metric, threshold: self.threshold };
-            (pass.collect)(number, self.kernels.run_batch((pass.task)(number), batch)?)?;
+            (pass.collect)(number, run_batch(self.kernels, (pass.task)(number), batch)?)?;
         }
         Ok(())
     }

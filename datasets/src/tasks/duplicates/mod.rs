@@ -14,7 +14,7 @@ mod score;
 mod tests;
 mod warnings;
 
-use tensor_kernels::batched::{RowBuffer, Store};
+use tensor_kernels::internal::batched::{RowBuffer, Store, find_copies};
 use tensor_kernels::{Kernels, SearchRows};
 
 pub use self::found::Duplicates;
@@ -97,7 +97,7 @@ pub fn duplicates_within<F: Frontend>(
 
     let kernels = &with_memory_budget(kernels);
     let store = &LocalStore::new(kernels, table, (metric, options.pairs.threshold), limits);
-    let copies = kernels.part(COPIES_SHARE).find_copies(store).map_err(|error| failure(frontend, error))?;
+    let copies = find_copies(&kernels.part(COPIES_SHARE), store).map_err(|error| failure(frontend, error))?;
     let batched = BatchedRows { store, copies, metric, local: Some((rows, store)) };
     in_blocks(kernels, frontend, tables, Access::Batched(&batched), options)
 }
@@ -113,7 +113,7 @@ pub fn duplicates_in_store<F: Frontend>(
     let kernels = &with_memory_budget(kernels);
     let (rows, _) = store.shape();
     let mut duplicates = Duplicates::new(rows).map_err(|error| frontend.too_large(error))?;
-    let copies = kernels.part(COPIES_SHARE).find_copies(store).map_err(|error| failure(frontend, error))?;
+    let copies = find_copies(&kernels.part(COPIES_SHARE), store).map_err(|error| failure(frontend, error))?;
     let batched = BatchedRows { store, copies, metric, local: None };
 
     let mut task = Task::new(kernels, frontend, options.recall.is_some());

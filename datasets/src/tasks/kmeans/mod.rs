@@ -2,8 +2,9 @@
 
 mod distances;
 
+use tensor_kernels::clustering::LloydReason;
 use tensor_kernels::{
-    KMeans, KMeansFitOptions, KMeansRows, KernelError, Kernels, LloydReason, LocalKMeansOptions, RunInfo,
+    KMeans, KMeansFitOptions, KMeansRows, KernelError, Kernels, LocalKMeansOptions, RunInfo,
 };
 
 use super::task::with_memory_budget;

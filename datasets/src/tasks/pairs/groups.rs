@@ -1,7 +1,7 @@
 //! Gives a table to the kernel that finds the groups of dense rows without listing their pairs.
 
-use tensor_kernels::grouping::{Density, RowGroups};
-use tensor_kernels::working_memory::dense_join_bytes;
+use tensor_kernels::internal::grouping::{self, Density, RowGroups};
+use tensor_kernels::internal::working_memory::dense_join_bytes;
 use tensor_kernels::{DensePairs, Kernels};
 
 use super::join::approximation;
@@ -29,7 +29,7 @@ pub(in crate::tasks) fn dense_groups<F: Frontend>(
     if matches!(method, Method::ByOptions)
         && let Some((.., target)) = approximation(task, table, None, options)?
     {
-        let run = kernels.approximate_groups(rows, metric, options.threshold, density, target)?;
+        let run = grouping::approximate_groups(kernels, rows, metric, options.threshold, density, target)?;
         task.record_run(run.info);
         task.record_recall(RecallReport::of_kernel(&run.value, rows.rows()));
         return Ok(Some(run.value.found));
@@ -38,7 +38,7 @@ pub(in crate::tasks) fn dense_groups<F: Frontend>(
     if task.shows_details && kernels.dense_join_uses_tree(DensePairs::of(rows), metric) {
         task.frontend.show_join_method(&"k-d tree");
     }
-    let run = kernels.dense_groups(rows, metric, options.threshold, density)?;
+    let run = grouping::dense_groups(kernels, rows, metric, options.threshold, density)?;
     task.record_run(run.info);
     Ok(Some(run.value))
 }

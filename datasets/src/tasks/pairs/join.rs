@@ -11,7 +11,8 @@
 
 use std::ops::ControlFlow;
 
-use tensor_kernels::working_memory::dense_join_bytes;
+use tensor_kernels::internal::bit_method;
+use tensor_kernels::internal::working_memory::dense_join_bytes;
 use tensor_kernels::{
     BitPairs, BitView, Decimal, DensePairs, KernelError, Kernels, Metric, Pairs, RecallTarget, Run,
     ScoredPair, SearchRows, Similarity, SparseJoinOptions, Threshold,
@@ -191,7 +192,7 @@ impl<F: Frontend> JoinJob<'_, '_, '_, F> {
         let threshold = self.options.threshold;
 
         if self.task.shows_details {
-            let method = self.kernels.bit_method(right, left.rows());
+            let method = bit_method(self.kernels, right, left.rows());
             self.task.frontend.show_join_method(&method);
         }
         self.run(|kernels, sink| kernels.bit_join_into(pairs, metric, threshold, sink))

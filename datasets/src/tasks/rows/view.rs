@@ -5,7 +5,7 @@ use std::hash::BuildHasher;
 use std::io;
 
 use foldhash::fast::FixedState;
-use tensor_kernels::equal_rows::{EqualRows, RowHash};
+use tensor_kernels::internal::equal_rows::{EqualRows, RowHash};
 use tensor_kernels::{
     AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch, Threads,
 };

@@ -2,9 +2,12 @@
 
 use std::ops::Range;
 
-use tensor_kernels::working_memory::{dense_search_bytes, packed_corpus_bytes, sparse_queries_bytes};
+use tensor_kernels::internal::bit_method;
+use tensor_kernels::internal::working_memory::{
+    dense_search_bytes, packed_corpus_bytes, sparse_queries_bytes,
+};
 use tensor_kernels::{
-    BitView, Corpus, KernelError, Kernels, Metric, Neighbor, Run, SearchRows, SearchStats, Similarity,
+    BitView, Corpus, KernelError, Kernels, Metric, Neighbor, Query, Run, SearchRows, SearchStats, Similarity,
 };
 
 use super::batches::{Batches, MAX_BATCH};
@@ -75,7 +78,8 @@ impl<F: Frontend> SearchJob<'_, '_, '_, F> {
         queries: SearchRows<'_>,
         metric: Metric,
     ) -> Result<(), F::Error> {
-        let threshold = self.options.threshold;
+        let mut query = Query::new(metric);
+        query.threshold = self.options.threshold;
         let is_searched_often = queries.rows() > FEW_QUERIES && !self.batches.is_single();
         let corpus = if is_searched_often && can_pack(rows.rows(), rows.dim()) {
             self.kernels.part(self.preparation_share).try_corpus(rows)?.value
@@ -85,10 +89,10 @@ impl<F: Frontend> SearchJob<'_, '_, '_, F> {
 
         let mut total = SearchStats::default();
         self.run(&mut |kernels, batch, k| {
-            let batch = queries.slice(batch);
-            let (run, stats) = kernels.search_with_stats(&corpus, batch, metric, k, threshold)?;
-            total += stats;
-            Ok(run)
+            query.k = k;
+            let run = kernels.query(&corpus, queries.slice(batch), &query)?;
+            total += run.value.stats;
+            Ok(Run { value: run.value.nearest, info: run.info })
         })?;
         self.show(|| SearchStages::Dense(total));
         Ok(())
@@ -104,7 +108,7 @@ impl<F: Frontend> SearchJob<'_, '_, '_, F> {
             kernels.search_bits(rows, queries.slice(batch), metric, k, threshold)
         })?;
         self.show(|| SearchStages::Bits {
-            method: self.kernels.bit_method(rows, queries.rows()),
+            method: bit_method(self.kernels, rows, queries.rows()),
             row_bytes: rows.width(),
         });
         Ok(())

@@ -2,7 +2,8 @@
 
 use std::convert::Infallible;
 
-use crate::grouping::{Density, RowGroups};
+use crate::internal::grouping::{Density, RowGroups};
+use crate::internal::grouping::{approximate_groups, dense_groups, grouping};
 use crate::types::grouping::NO_GROUP;
 use crate::{
     Control, CpuLevel, DensePairs, DenseView, KernelError, Kernels, Metric, RecallTarget, ScoredPair,
@@ -69,7 +70,7 @@ fn check(backends: &[Kernels], rows: DenseView<'_>, metric: Metric, threshold: &
     for (number, density) in densities(rows.rows()).iter().enumerate() {
         let expected = by_definition(rows.rows(), &pairs, density);
         for kernels in backends {
-            let found = kernels.dense_groups(rows.into(), metric, threshold, density).unwrap().value;
+            let found = dense_groups(&kernels, rows.into(), metric, threshold, density).unwrap().value;
             assert!(found == expected, "{kernels:?}, {} columns, {metric} {threshold}, {number}", rows.dim());
         }
     }
@@ -134,7 +135,7 @@ fn the_join_is_repeated_only_if_too_many_pairs_wait() {
 
     for (density, expected_passes) in [(Density::of_rows(3), 1), (Density::of_rows(70), 3)] {
         let mut passes = 0;
-        let Ok(groups) = kernels.grouping(600, &density).unwrap().run(|grouping, _| {
+        let Ok(groups) = grouping(&kernels, 600, &density).unwrap().run(|grouping, _| {
             passes += 1;
             pairs.rchunks(10).for_each(|pairs| grouping.add(pairs));
             Ok::<_, Infallible>(())
@@ -155,7 +156,7 @@ fn with_a_recall_the_groups_are_those_of_the_approximate_pairs() {
 
     for density in densities(3_000) {
         let groups =
-            kernels.approximate_groups(rows.into(), Metric::L2, threshold, &density, target).unwrap();
+            approximate_groups(&kernels, rows.into(), Metric::L2, threshold, &density, target).unwrap();
         assert!(groups.value.found == by_definition(3_000, &pairs.found, &density));
         assert_eq!(groups.value.recall, pairs.recall);
     }
@@ -168,7 +169,7 @@ fn a_call_completes_its_progress_and_can_be_cancelled() {
         let control = Control::new();
         let kernels = Kernels::detect().unwrap().with_control(&control);
         let group = |density| {
-            kernels.dense_groups(view(&values, dim).into(), Metric::L2, "0.1".parse().unwrap(), density)
+            dense_groups(&kernels, view(&values, dim).into(), Metric::L2, "0.1".parse().unwrap(), density)
         };
 
         let too_few = Density::of_weights(1, &[1.0]).unwrap();

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::accelerator::selector::{Calibration, Clock, Key, Line, Rates, Selector};
 use crate::accelerator::{Accelerator, JoinChunks, Link, Opened, Request};
 use crate::api::Kernels;
+use crate::internal::grouping::dense_groups;
 use crate::planner::SearchJob;
 use crate::planner::corpus::Corpus;
 use crate::platform::isa::Isa;
@@ -197,7 +198,7 @@ fn groups_count_each_pair_once_in_any_turns() {
     for least in [6, 7] {
         let density = Density::of_rows(least);
         check_turns(|kernels| {
-            let run = kernels.dense_groups(rows.into(), Metric::Cosine, threshold, &density).unwrap();
+            let run = dense_groups(&kernels, rows.into(), Metric::Cosine, threshold, &density).unwrap();
             assert!((0..ROWS).all(|row| run.value.is_core(row) == (weights[row] >= least)));
             run
         });

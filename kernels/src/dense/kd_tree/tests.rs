@@ -58,8 +58,9 @@ fn searches_equal_the_scan() {
         let corpus = kernels.corpus(rows).value;
         let search = |kernels: &Kernels, queries, k, radius: Option<&str>| {
             let radius = radius.map(|radius| radius.parse().unwrap());
-            let (run, stats) = kernels.search_with_stats(&corpus, queries, Metric::L2, k, radius).unwrap();
-            (run.value, stats.tree_queries)
+            let query = Query { k, threshold: radius, ..Query::new(Metric::L2) };
+            let answers = kernels.query(&corpus, queries, &query).unwrap().value;
+            (answers.nearest, answers.stats.tree_queries)
         };
         assert_eq!(search(&kernels, few.slice(0, 1), Some(1), None).1, 0, "few queries do not repay a tree");
         assert_eq!(search(&kernels, many, Some(1), None).1, 256);

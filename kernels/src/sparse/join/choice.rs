@@ -309,7 +309,7 @@ fn estimate_signatures(
 }
 
 /// Which variant a scan would use, and why.
-pub(crate) fn explain_scan(level: Level, pairs: &Pairs<'_>, similarity: Similarity) -> Explanation {
+fn explain_scan(level: Level, pairs: &Pairs<'_>, similarity: Similarity) -> Explanation {
     survey(level, &comparison(pairs), wants(similarity))
 }
 

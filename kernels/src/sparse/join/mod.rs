@@ -19,7 +19,7 @@ mod verify;
 use std::ops::Range;
 
 use self::choice::JoinChoice;
-pub(crate) use self::choice::{SparseJoinPlan, check_method, explain, explain_scan, preparation_ns};
+pub(crate) use self::choice::{SparseJoinPlan, check_method, explain, preparation_ns};
 pub(crate) use self::chunks::{SparseChunks, bit_join};
 use self::signatures::{SignatureFilter, SignatureProbe};
 use self::verify::{CosineVerifier, JaccardVerifier, ScatteredRow, VerifiedPairs, Verifier};

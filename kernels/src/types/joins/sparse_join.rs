@@ -42,7 +42,7 @@ impl SparseJoinOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SparseJoinMethod {
-    /// Scores every pair that shares a column, by one of the [`Variant`](crate::Variant)s. Suits long rows and low
+    /// Scores every pair that shares a column, by one of several variants. Suits long rows and low
     /// thresholds.
     Scan,
     /// Scores only pairs that share one of their rarest columns and pass a bound on the others.
@@ -72,7 +72,7 @@ impl fmt::Display for SparseJoinMethod {
 pub struct SparseJoinExplanation {
     /// The method that runs.
     pub method: SparseJoinMethod,
-    /// The name of the scan's fastest [`Variant`](crate::Variant).
+    /// The name of the scan's fastest variant.
     pub scan_variant: &'static str,
     /// Products that a scan computes: pairs that share a column, counted once for each such column. Where signatures
     /// are chosen for a million entries or more, it may be extrapolated from a sample of the columns.

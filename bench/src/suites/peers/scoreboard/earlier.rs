@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use tensor_kernels::{ISA_ENV, Kernels};
+use tensor_kernels::Kernels;
+use tensor_kernels::devices::ISA_ENV;
 
 use super::{ScoreboardOptions, cases};
 use crate::error::{BenchError, PeerError};

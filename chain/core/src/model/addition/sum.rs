@@ -1,6 +1,7 @@
 //! The sum of a stored vector and a delta: exact in integers, then rounded once.
 
-use tensor_kernels::{DeltaVector, MIN_EXPONENT};
+use tensor_kernels::DeltaVector;
+use tensor_kernels::conflicts::MIN_EXPONENT;
 
 use crate::model::addition::Fault;
 use crate::model::operation::Operation;

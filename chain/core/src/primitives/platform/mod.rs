@@ -9,7 +9,7 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
-pub(crate) use tensor_kernels::files::Directory;
+pub(crate) use tensor_kernels::internal::files::Directory;
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]

@@ -20,7 +20,7 @@ pub trait Store {
     /// The most rows of a batch while the join itself holds so many bytes. It changes no answer.
     fn batch_rows(&self, held_bytes: usize) -> usize;
 
-    /// Calls [`run_batch`](crate::Kernels::run_batch) for each batch, and collects the replies in order.
+    /// Calls [`run_batch`](crate::internal::batched::run_batch) for each batch, and collects the replies in order.
     ///
     /// # Errors
     /// Its own, and those of the tasks and of `collect`.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use tensor_datasets::files::ReadOptions;
 use tensor_datasets::tasks::with_memory_budget;
-use tensor_kernels::files::{claim_folder, remove_abandoned, replace};
+use tensor_kernels::internal::files::{claim_folder, remove_abandoned, replace};
 use tensor_kernels::{Control, IndexError, KernelError, MappedIndex, Metric, TrainMethod, TrainOptions};
 
 use super::super::destination::checked_target;

@@ -8,7 +8,8 @@ use serde::Serialize;
 use tensor_datasets::files::Origin;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
 use tensor_datasets::tasks::{Batches, RowMetric};
-use tensor_kernels::{DenseView, IndexError, Kernels, Metric, Probing, Query, SearchStats};
+use tensor_kernels::searching::Probing;
+use tensor_kernels::{DenseView, IndexError, Kernels, Metric, Query, SearchStats};
 
 use super::super::comparison::{MetricArg, Summary};
 use super::super::destination::Destination;

@@ -3,9 +3,9 @@
 use std::num::NonZeroUsize;
 
 use tensor_datasets::tasks::{self, Clustering};
+use tensor_kernels::clustering::LloydReason;
 use tensor_kernels::{
-    Codebook, Control, KMeansFitOptions, KMeansInit, KMeansRows, Kernels, LloydReason, LocalKMeansOptions,
-    Metric,
+    Codebook, Control, KMeansFitOptions, KMeansInit, KMeansRows, Kernels, LocalKMeansOptions, Metric,
 };
 
 use super::args::{Init, KMeansArgs, Method};
