@@ -1,5 +1,6 @@
 //! `conflict_chunks` and `conflict_rules_into`: dense and sparse rows give the list of the scalar `conflict_matrix`.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 use std::sync::Mutex;
 
@@ -134,6 +135,6 @@ fn keys_and_a_matrix_of_another_size_are_refused() {
     for (keys, len, what) in [(keys(2), 3, "key sets"), (keys(3), 4, "out")] {
         let refused =
             kernels.conflict_rules_into(dense, Some(&keys), &Thresholds::default(), &mut vec![0; len]);
-        assert!(matches!(refused, Err(KernelError::LengthMismatch { what: named, .. }) if named == what));
+        assert_matches!(refused, Err(KernelError::LengthMismatch { what: named, .. }) if named == what);
     }
 }

@@ -1,5 +1,6 @@
 //! An index with a graph: its file and its answers are the same on every machine, and in every later version.
 
+use std::assert_matches;
 use std::fs;
 
 use tensor_kernels::{
@@ -196,10 +197,10 @@ fn damage_to_a_graph_is_reported_even_under_valid_checksums() {
     let start = 64 + 800 * (16 + 8 + 4);
     let (body, end) = (start + 28, FIXTURE.len() - b"names".len());
     for at in (start..body + 100).chain((body + 100..FIXTURE.len()).step_by(4_999)) {
-        assert!(matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. })), "cut at {at}");
+        assert_matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. }), "cut at {at}");
         let mut bytes = FIXTURE.to_vec();
         bytes[at] ^= 0x10;
-        assert!(matches!(open(&bytes), Err(IndexError::Damaged { .. })), "byte {at}");
+        assert_matches!(open(&bytes), Err(IndexError::Damaged { .. }), "byte {at}");
     }
     let (nodes, last_edge) = (792, end - 800 * 12 - 4);
     let (last_bytes, last_step) = (last_edge - 128 * nodes, last_edge - (128 + 64) * nodes);

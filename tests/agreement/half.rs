@@ -1,5 +1,7 @@
 //! `half`: identical bits and values on every backend, nearest by definition, at every magnitude.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use tensor_kernels::{DenseView, HalfKind, HalfView, KernelError, bf16, f16};
 use tensor_tests::every_backend;
@@ -106,9 +108,9 @@ fn memory_of_another_length_is_refused() {
     let stored = [f16::ONE; 6];
     let view = HalfView::f16(&stored, 2, 3).unwrap();
     for kernels in every_backend().unwrap() {
-        assert!(matches!(
+        assert_matches!(
             kernels.half_widen_into(view, &mut [0.0; 5]),
             Err(KernelError::LengthMismatch { got: 5, expected: 6, .. })
-        ));
+        );
     }
 }

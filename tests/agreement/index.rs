@@ -1,5 +1,6 @@
 //! `Index`: any history of changes gives the results of brute force, and its file is verified.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::num::NonZeroU32;
@@ -168,15 +169,15 @@ fn a_refused_change_changes_nothing() {
     let mut index = Index::new(1).unwrap();
     index.add(&[1], view(&[5.0], 1)).unwrap();
     let two = view(&[6.0, 7.0], 1);
-    assert!(matches!(index.add(&[2, 1], two), Err(IndexError::IdExists { id: 1 })));
-    assert!(matches!(index.replace(&[1, 2], two), Err(IndexError::NoSuchId { id: 2 })));
-    assert!(matches!(index.upsert(&[1, 1], two), Err(IndexError::RepeatedId { id: 1 })));
-    assert!(matches!(index.upsert(&[1], two), Err(IndexError::Input(KernelError::LengthMismatch { .. }))));
+    assert_matches!(index.add(&[2, 1], two), Err(IndexError::IdExists { id: 1 }));
+    assert_matches!(index.replace(&[1, 2], two), Err(IndexError::NoSuchId { id: 2 }));
+    assert_matches!(index.upsert(&[1, 1], two), Err(IndexError::RepeatedId { id: 1 }));
+    assert_matches!(index.upsert(&[1], two), Err(IndexError::Input(KernelError::LengthMismatch { .. })));
     let (wide, mismatch) = (view(&[6.0, 7.0], 2), KernelError::DimensionMismatch { got: 2, expected: 1 });
-    assert!(matches!(index.upsert(&[1], wide), Err(IndexError::Input(error)) if error == mismatch));
+    assert_matches!(index.upsert(&[1], wide), Err(IndexError::Input(error)) if error == mismatch);
     assert_eq!(content(&index), [(1, vec![5.0])].into());
     assert_eq!(Index::new(1).unwrap().search(kernels(), wide, Metric::L2, Wanted::Top(1)), Err(mismatch));
-    assert!(matches!(Index::new(0), Err(IndexError::Input(KernelError::ZeroDimension))));
+    assert_matches!(Index::new(0), Err(IndexError::Input(KernelError::ZeroDimension)));
 }
 
 fn open(dir: &Path, bytes: &[u8]) -> Result<Index, IndexError> {
@@ -270,7 +271,7 @@ fn both_versions_are_searched_where_they_lie() {
     for fixture in [FIXTURE, TRAINED_FIXTURE] {
         assert_eq!(search(fixture).unwrap(), [7, u64::MAX]);
         let damaged = [&fixture[..70], &[0x55], &fixture[71..]].concat();
-        assert!(matches!(search(&damaged), Err(IndexError::Damaged { .. })));
+        assert_matches!(search(&damaged), Err(IndexError::Damaged { .. }));
     }
 }
 
@@ -280,7 +281,7 @@ fn every_flipped_bit_and_every_truncation_is_reported() {
     let fixtures = [FIXTURE, TRAINED_FIXTURE, REFRESHING_FIXTURE, NARROW_FIXTURE];
     for (fixture, at) in fixtures.into_iter().flat_map(|file| (0..file.len()).map(move |at| (file, at))) {
         let error = open(dir.path(), &fixture[..at]).unwrap_err();
-        assert!(matches!(error, IndexError::Truncated { got, .. } if got == at as u64), "{error}");
+        assert_matches!(error, IndexError::Truncated { got, .. } if got == at as u64);
         for bit in 0..8 {
             let mut bytes = fixture.to_vec();
             bytes[at] ^= 1 << bit;
@@ -291,7 +292,7 @@ fn every_flipped_bit_and_every_truncation_is_reported() {
             );
         }
     }
-    assert!(matches!(open(dir.path(), &[FIXTURE, &[0]].concat()), Err(IndexError::Damaged { .. })));
+    assert_matches!(open(dir.path(), &[FIXTURE, &[0]].concat()), Err(IndexError::Damaged { .. }));
 }
 
 #[test]
@@ -324,9 +325,9 @@ fn save_leaves_open_readers_intact_and_no_temporary_file() {
     Index::new(9).unwrap().save(dir.path().join("index")).unwrap();
     assert_eq!(content(&reader), fixture_rows());
     fs::create_dir(dir.path().join("folder")).unwrap();
-    assert!(matches!(reader.save(dir.path().join("folder")), Err(IndexError::Io { action: "save", .. })));
+    assert_matches!(reader.save(dir.path().join("folder")), Err(IndexError::Io { action: "save", .. }));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
-    assert!(matches!(Index::open(dir.path().join("absent")), Err(IndexError::Io { action: "open", .. })));
+    assert_matches!(Index::open(dir.path().join("absent")), Err(IndexError::Io { action: "open", .. }));
 }
 
 #[test]

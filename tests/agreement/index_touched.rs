@@ -1,5 +1,6 @@
 //! A mapped index goes on after `touch`, but not after a write to any of its mapped parts.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
@@ -74,7 +75,7 @@ fn a_new_modification_time_is_an_error_only_with_new_content() {
 
             flip_a_bit(&path, offset);
             touch(&path, 2);
-            assert!(matches!(mapped.check_files(), Err(KernelError::FileChanged { .. })), "byte {offset}");
+            assert_matches!(mapped.check_files(), Err(KernelError::FileChanged { .. }), "byte {offset}");
             flip_a_bit(&path, offset);
         }
     }

@@ -1,5 +1,7 @@
 //! `kmeans_stream`: the same bytes on every backend, means that are means, and decay by its formula.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use tensor_kernels::{Codebook, DenseView, KMeansStream, KernelError, Kernels, Metric, StreamRate};
 use tensor_tests::every_backend;
@@ -146,20 +148,20 @@ fn refuses_what_cannot_stream() {
         let expected = KernelError::BadFactor { got };
         assert_eq!(KMeansStream::new(book(Metric::L2), StreamRate::Decay(got)), Err(expected));
     }
-    assert!(matches!(
+    assert_matches!(
         KMeansStream::new(book(Metric::L2), StreamRate::Decay(f64::NAN)),
         Err(KernelError::BadFactor { .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         KMeansStream::new(book(Metric::Dot), StreamRate::Mean),
         Err(KernelError::UnsupportedMetric { got: Metric::Dot, .. })
-    ));
+    );
     let mut stream = KMeansStream::new(book(Metric::Cosine), StreamRate::Mean).unwrap();
     let narrow = DenseView::new(&[1.0], 1, 1).unwrap();
     for kernels in every_backend().unwrap() {
-        assert!(matches!(
+        assert_matches!(
             kernels.kmeans_stream(&mut stream, narrow),
             Err(KernelError::DimensionMismatch { got: 1, expected: 2 })
-        ));
+        );
     }
 }

@@ -1,5 +1,6 @@
 //! `search`: identical lists on every backend, confirmed by brute force over integers.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
@@ -295,7 +296,7 @@ fn a_mask_of_another_corpus_is_refused() {
     for kernels in every_backend_and_portable().unwrap() {
         let options = SearchOptions::new(Metric::Dot, Wanted::Top(1)).only(&mask);
         let got = kernels.search_corpus(&Corpus::unpacked(rows), rows, &options);
-        assert!(matches!(got, Err(tensor_kernels::KernelError::LengthMismatch { got: 3, expected: 2, .. })));
+        assert_matches!(got, Err(tensor_kernels::KernelError::LengthMismatch { got: 3, expected: 2, .. }));
     }
 }
 

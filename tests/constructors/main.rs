@@ -1,5 +1,6 @@
 //! Wrong shapes are typed errors: never a crash, and never memory for a length that is only declared.
 
+use std::assert_matches;
 use std::fs::File;
 use std::ops::ControlFlow;
 
@@ -57,7 +58,7 @@ fn values_have_to_be_finite() {
     for bad in [f32::NAN, f32::INFINITY, f32::NEG_INFINITY] {
         let values = [0.0, bad];
         let error = refused(|| DenseView::new(&values, 1, 2));
-        assert!(matches!(error, KernelError::NonFinite { position: 1 }), "{error}");
+        assert_matches!(error, KernelError::NonFinite { position: 1 });
         refused(|| SparseVec::new(2, vec![1], vec![bad]));
         refused(|| SparseVec::from_dense(&[bad]));
         refused(|| SparseBatch::new(2, vec![0, 1], vec![1], vec![bad]));

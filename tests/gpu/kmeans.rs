@@ -1,5 +1,6 @@
 //! k-means on codes and on f32 rows with the device's assignments: the oracle's codebooks.
 
+use std::assert_matches;
 use std::sync::{Arc, OnceLock};
 
 use proptest::prelude::*;
@@ -129,7 +130,7 @@ fn f32_and_f16_rows_with_every_option() {
         }
     }
     let by_dot = KMeansOptions { k: 2, metric: Metric::Dot, ..KMeansOptions::default() };
-    assert!(matches!(gpu.kmeans(view(&values, 6), &by_dot), Err(KernelError::UnsupportedMetric { .. })));
+    assert_matches!(gpu.kmeans(view(&values, 6), &by_dot), Err(KernelError::UnsupportedMetric { .. }));
 }
 
 #[test]

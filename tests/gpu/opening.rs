@@ -1,5 +1,6 @@
 //! What opening says when it cannot.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -60,6 +61,6 @@ fn a_device_that_fails_a_known_answer_is_never_opened() {
     assert!(all >= 20);
     for spoiled in [1, 2, all / 2, all] {
         let error = count(spoiled).unwrap_err();
-        assert!(matches!(error, OpenError::Failed { fault: Fault::Mismatch(_), .. }), "{spoiled}: {error}");
+        assert_matches!(error, OpenError::Failed { fault: Fault::Mismatch(_), .. }, "{spoiled}: {error}");
     }
 }

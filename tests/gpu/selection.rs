@@ -1,5 +1,6 @@
 //! Who computes on a real device: forced, measured, and by figures that say one side or the other.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 
 use tensor_kernels::devices::{Calibration, Class, Request, Work};
@@ -118,6 +119,6 @@ fn software_is_not_used_unless_allowed() {
     let kernels = Kernels::new(Isa::best(), Threads::from_count(2)).unwrap();
     let kernels = kernels.with_accelerator(Arc::clone(&lazy) as _).with_selector(Selector::new("", None));
     assert_eq!(kernels.calibrate(), Err(Fallback::Absent));
-    assert!(matches!(lazy.opened(), Some(Err(OpenError::OnlySoftware { .. }))));
+    assert_matches!(lazy.opened(), Some(Err(OpenError::OnlySoftware { .. })));
     assert_eq!(ask(&kernels).info.fallback, Some(Fallback::Absent));
 }

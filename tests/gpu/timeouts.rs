@@ -1,5 +1,6 @@
 //! A timeout is reported like any fault, also in the self-test, and only once the process can exit safely.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ fn a_self_test_that_times_out_disables_the_device() {
     let options = Options { timeout: Duration::ZERO, on_fault: Some(Arc::new(on_fault)), ..options() };
 
     let refused = Gpu::open(0, options.clone());
-    assert!(matches!(refused, Err(OpenError::Failed { fault: TIMEOUT, .. })), "{refused:?}");
+    assert_matches!(refused, Err(OpenError::Failed { fault: TIMEOUT, .. }));
     assert!(lines.lock().unwrap().is_empty());
 
     let gpu = Gpu::open_or_disable(0, options.clone()).unwrap();

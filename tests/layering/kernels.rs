@@ -23,7 +23,7 @@ fn modules_of(operation: &str) -> Option<(String, String)> {
         }
     }
     for kernel in KERNELS {
-        let name = operation.strip_prefix(&format!("{kernel}_")).unwrap_or(operation);
+        let name = operation.trim_prefix(&format!("{kernel}_"));
         let module = format!("kernels/src/{kernel}/{name}");
         if module_exists(&module) {
             return Some((module, format!("kernels/src/{kernel}/reference/{name}")));

@@ -1,6 +1,5 @@
 //! Conflicts of new deltas with a window of earlier ones: the validation of a block.
 
-use std::convert::Infallible;
 use std::time::Instant;
 
 use super::Kernels;
@@ -60,7 +59,7 @@ impl Kernels {
         let Ok(mut found) = job(!are_dense).by_matrices(&window.sparse_from(lowest), |inputs, thresholds| {
             let run = self.conflict_matrices(inputs, thresholds);
             info = run.info;
-            Ok::<_, Infallible>(run.value)
+            Ok::<_, !>(run.value)
         });
 
         let job = job(are_dense);

@@ -1,5 +1,7 @@
 //! A memory budget refuses work before it starts, and changes no answer.
 
+use std::assert_matches;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -61,7 +63,7 @@ fn work_that_cannot_fit_is_refused_before_it_starts() {
         let KernelError::OverBudget { needed, available, .. } = error else { panic!("{number}: {error}") };
         assert!(needed > MIB && available <= MIB, "{number}: {error}");
     }
-    assert!(matches!(train(TrainMethod::Lists), KernelError::OverBudget { .. }));
+    assert_matches!(train(TrainMethod::Lists), KernelError::OverBudget { .. });
 
     // Only the two approximate calls begin a phase before they check their memory.
     assert_eq!(control.phase_starts().len(), 2);

@@ -1,5 +1,7 @@
 //! What the search calls add to a backend: clamped scores, and values that are checked during the scan.
 
+use std::assert_matches;
+
 use half::f16;
 
 use super::Kernels;
@@ -105,7 +107,7 @@ fn a_slice_gives_the_results_and_errors_of_a_view() {
                     assert_eq!(search(values), Err(KernelError::NonFinite { position }));
                 }
             }
-            assert!(matches!(search(FloatSlice::F32(&values[1..])), Err(KernelError::LengthMismatch { .. })));
+            assert_matches!(search(FloatSlice::F32(&values[1..])), Err(KernelError::LengthMismatch { .. }));
         }
     }
 }

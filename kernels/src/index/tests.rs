@@ -7,6 +7,7 @@ mod narrow;
 mod recall;
 mod refresh;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -389,7 +390,7 @@ fn wrong_requests_are_refused_with_their_cause() {
     let control = Control::new();
     control.cancel();
     let cancelled = index.train(&best().with_control(&control), &options);
-    assert!(matches!(cancelled, Err(IndexError::Input(KernelError::Cancelled))));
+    assert_matches!(cancelled, Err(IndexError::Input(KernelError::Cancelled)));
     for (options, cause) in [
         (TrainOptions::new(Metric::Dot), "cosine or l2"),
         (TrainOptions { lists: Some(0), ..options }, "at least one list"),

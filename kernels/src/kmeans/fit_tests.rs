@@ -1,5 +1,7 @@
 //! The options of `kmeans_fit`, on every level and kind of rows.
 
+use std::assert_matches;
+
 use half::f16;
 
 use super::draws::Draws;
@@ -103,7 +105,7 @@ fn first_centroids_follow_the_weights() {
         };
         let found =
             kernels.kmeans_fit(view(&[90.0, 1e9, 1.0, -70.0, 2.0], 1).into(), &options).unwrap().value;
-        assert!(matches!(found.codebook.centroids(), [1.0, 2.0] | [2.0, 1.0]), "{found:?}");
+        assert_matches!(found.codebook.centroids(), [1.0, 2.0] | [2.0, 1.0], "{found:?}");
     }
 }
 
@@ -189,7 +191,7 @@ fn invalid_options_are_refused() {
         assert!(error.contains(expected), "{error}");
     }
     let wide = SparseBatch::view(1 << 30, &[0, 1], &[5], &[1.0]).unwrap();
-    assert!(matches!(kernels.kmeans_fit((&wide).into(), &base), Err(KernelError::TooLarge { .. })));
+    assert_matches!(kernels.kmeans_fit((&wide).into(), &base), Err(KernelError::TooLarge { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Every backend, level and number of threads returns the same bytes, and those bytes are good clusters.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -181,18 +183,18 @@ fn refuses_what_it_cannot_cluster() {
         reference::codes::kmeans_codes(codes, dim, &options).unwrap_err()
     };
     assert_eq!(refuse(&[1], 0, code_options(1)), KernelError::ZeroDimension);
-    assert!(matches!(refuse(&[1], 65_537, code_options(1)), KernelError::TooLarge { got: 65_537, .. }));
-    assert!(matches!(
+    assert_matches!(refuse(&[1], 65_537, code_options(1)), KernelError::TooLarge { got: 65_537, .. });
+    assert_matches!(
         refuse(&[1; 5], 2, code_options(1)),
         KernelError::LengthMismatch { got: 5, expected: 4, .. }
-    ));
-    assert!(matches!(refuse(&[-128], 1, code_options(1)), KernelError::NotCanonical { .. }));
-    assert!(matches!(
+    );
+    assert_matches!(refuse(&[-128], 1, code_options(1)), KernelError::NotCanonical { .. });
+    assert_matches!(
         refuse(&[0; 65_537], 1, code_options(1 << 17)),
         KernelError::TooLarge { got: 65_537, .. }
-    ));
+    );
     let exponent = KMeansCodesOptions { exponent: 17, ..code_options(1) };
-    assert!(matches!(refuse(&[1], 1, exponent), KernelError::NotCanonical { .. }));
+    assert_matches!(refuse(&[1], 1, exponent), KernelError::NotCanonical { .. });
 }
 
 #[test]

@@ -3,7 +3,6 @@
 //! Cosines are the accumulators themselves, so only their bound is promised. A Jaccard index is a quotient
 //! of two counts, rounded correctly.
 
-use std::convert::Infallible;
 use std::ops::Range;
 
 use super::scan::{Consumer, index, row_lens, scan};
@@ -63,7 +62,7 @@ pub(crate) fn all_pairs_scores(
 }
 
 /// Completes a task's streaming stores. Its scores are in place, so it has no result.
-fn finish_task<C>(_: C) -> Result<(), Infallible> {
+fn finish_task<C>(_: C) -> Result<(), !> {
     stream::finish();
     Ok(())
 }

@@ -81,6 +81,8 @@ impl MemoryBudget {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const BUDGET: MemoryBudget =
@@ -97,10 +99,10 @@ mod tests {
         let budget = MemoryBudget::new(|| AvailableMemory { address_space: 0, ..AvailableMemory::UNLIMITED });
         assert!(budget.allows(1_000) && !budget.allows(2 << 20));
         assert_eq!(budget.require("it", 2 << 20), Ok(()));
-        assert!(matches!(
+        assert_matches!(
             budget.require("it", usize::MAX / 2),
             Err(KernelError::OverBudget { available: 0, .. })
-        ));
+        );
     }
 
     #[test]

@@ -5,8 +5,7 @@ use super::decode::{WireError, take};
 /// Bytes that `value` takes.
 pub(super) fn len(value: u32) -> usize {
     // 0 takes one byte, as 1 does.
-    let bits = u32::BITS - (value | 1).leading_zeros();
-    bits.div_ceil(7) as usize
+    (value | 1).bit_width().div_ceil(7) as usize
 }
 
 /// Appends `value`.

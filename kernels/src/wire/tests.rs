@@ -1,5 +1,7 @@
 //! Round trips, bounds and sizes over every form; hostile bytes.
 
+use std::assert_matches;
+
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
@@ -196,11 +198,8 @@ fn each_refusal_has_its_name() {
     assert_eq!(refused(&[&[2, 1], &one, &[0x80]]), WireError::BadNumber { position: 0, word: 0x80 });
     for bad in [0f32, -1.0, f32::INFINITY, f32::NAN] {
         let bad = bad.to_le_bytes();
-        assert!(matches!(refused(&[&[2, 1], &bad, &[1]]), WireError::BadFloat { field: "scale", .. }));
-        assert!(matches!(
-            refused(&[&[9, 1], &bad, &[1, 1]]),
-            WireError::BadFloat { field: "error bound", .. }
-        ));
+        assert_matches!(refused(&[&[2, 1], &bad, &[1]]), WireError::BadFloat { field: "scale", .. });
+        assert_matches!(refused(&[&[9, 1], &bad, &[1, 1]]), WireError::BadFloat { field: "error bound", .. });
     }
     // Padded integer, dense zero that is sparse, negative zero, explicit zero, f32 that f16 holds, lossy negative zero.
     let zeros = [0u8; 40];

@@ -1,5 +1,6 @@
 //! The rules for exact answers, refusals, progress and cancelling.
 
+use std::assert_matches;
 use std::thread;
 
 use tensor_kernels::searching::ExactReason;
@@ -24,7 +25,7 @@ const PAIRS: Call = |kernels, table, target| {
 #[test]
 fn a_recall_is_a_share() {
     for recall in [0.0, -0.5, 1.01, f64::NAN] {
-        assert!(matches!(RecallTarget::new(recall), Err(KernelError::InvalidRecall { .. })), "{recall}");
+        assert_matches!(RecallTarget::new(recall), Err(KernelError::InvalidRecall { .. }), "{recall}");
     }
 }
 
@@ -53,7 +54,7 @@ fn a_kilobyte_for_each_row_suffices_and_far_less_is_refused() {
     for call in [NEIGHBORS, QUERIES, PAIRS] {
         assert_eq!(call(&kernels(), &table, target(0.9).memory_limit(2_100_000)), Ok(()));
         let refused = call(&kernels(), &table, target(0.9).memory_limit(500_000));
-        assert!(matches!(refused, Err(KernelError::OutOfMemory { .. })), "{refused:?}");
+        assert_matches!(refused, Err(KernelError::OutOfMemory { .. }));
     }
 }
 
@@ -61,10 +62,7 @@ fn a_kilobyte_for_each_row_suffices_and_far_less_is_refused() {
 fn pairs_that_outgrow_the_memory_are_refused() {
     let refused =
         PAIRS(&kernels(), &Kind::NearCopies(200).table(4_000, 20), target(0.99).memory_limit(4_000_000));
-    assert!(
-        matches!(refused, Err(KernelError::OutOfMemory { what: "the pairs that were found", .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(KernelError::OutOfMemory { what: "the pairs that were found", .. }));
 }
 
 /// The call may be over before it is cancelled, except at 0.

@@ -1,5 +1,6 @@
 //! Dense joins and score matrices against brute force, on every level and on one and three threads.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 
 use crate::{
@@ -124,8 +125,8 @@ fn empty_inputs_give_nothing_and_bad_shapes_are_refused() {
         assert!(kernels.score_matrix(left, right, Metric::Dot).unwrap().value.is_empty());
     }
     assert_eq!(joined(&kernels, DensePairs::of(one), Metric::Dot, "0"), []);
-    assert!(matches!(DensePairs::between(one, many), Err(KernelError::DimensionMismatch { .. })));
-    assert!(matches!(kernels.score_matrix(many, many, Metric::L2), Err(KernelError::TooLarge { .. })));
+    assert_matches!(DensePairs::between(one, many), Err(KernelError::DimensionMismatch { .. }));
+    assert_matches!(kernels.score_matrix(many, many, Metric::L2), Err(KernelError::TooLarge { .. }));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Groups against their definition, by the tree and by the scan, on every level and on one and three threads.
 
-use std::convert::Infallible;
+use std::assert_matches;
 
 use crate::internal::grouping::{Density, RowGroups};
 use crate::internal::grouping::{approximate_groups, dense_groups, grouping};
@@ -138,7 +138,7 @@ fn the_join_is_repeated_only_if_too_many_pairs_wait() {
         let Ok(groups) = grouping(&kernels, 600, &density).unwrap().run(|grouping, _| {
             passes += 1;
             pairs.rchunks(10).for_each(|pairs| grouping.add(pairs));
-            Ok::<_, Infallible>(())
+            Ok::<_, !>(())
         });
         assert_eq!((passes, groups), (expected_passes, by_definition(600, &pairs, &density)));
     }
@@ -173,7 +173,7 @@ fn a_call_completes_its_progress_and_can_be_cancelled() {
         };
 
         let too_few = Density::of_weights(1, &[1.0]).unwrap();
-        assert!(matches!(group(&too_few), Err(KernelError::LengthMismatch { what: "weights", .. })));
+        assert_matches!(group(&too_few), Err(KernelError::LengthMismatch { what: "weights", .. }));
         let density = Density::of_rows(70);
         group(&density).unwrap();
         assert_eq!(control.fraction(), 1.0);

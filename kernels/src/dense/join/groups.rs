@@ -111,7 +111,6 @@ impl<'a> GroupScan<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use super::*;
     use crate::types::grouping::Density;
@@ -142,7 +141,7 @@ mod tests {
                 let listed = scan.candidates(TASK_ROWS..ROWS, grouping).concat().len();
                 // A few rows are united with their crowd, but not yet through the same parent.
                 assert!(listed < 3 * ROWS, "{listed}");
-                Ok::<_, Infallible>(())
+                Ok::<_, !>(())
             });
 
             assert!((0..ROWS).all(|row| groups.first_core(row) == Some(row as u32 % 3)));

@@ -1,5 +1,6 @@
 //! The tree against the reference backend, on rows with many ties.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 
 use rand_chacha::ChaCha8Rng;
@@ -395,10 +396,10 @@ fn a_search_reports_progress_and_stops_when_it_is_cancelled() {
 
 #[test]
 fn a_tree_beyond_the_memory_is_refused() {
-    assert!(matches!(
+    assert_matches!(
         Tree::check_memory(usize::MAX / 64, 8, Cancellation::NONE.budget),
         Err(KernelError::OutOfMemory { .. })
-    ));
+    );
 }
 
 #[test]

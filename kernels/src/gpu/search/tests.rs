@@ -1,5 +1,7 @@
 //! Tests on a device of what callers cannot see: the length of candidate lists, and damaged resident rows.
 
+use std::assert_matches;
+
 use super::resident::CorpusPart;
 use super::*;
 use crate::gpu::device::memory::Lease;
@@ -62,6 +64,6 @@ fn what_a_device_forgets_of_a_corpus_is_found() {
         let resident = ResidentCorpus::of(&gpu, level, &corpus, spec.metric).unwrap();
         let buffer = buffer(&resident.parts[0]);
         gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
-        assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");
+        assert_matches!(ask(), Err(Fault::Mismatch("the keys of a search")), "byte {at}");
     }
 }

@@ -1,5 +1,6 @@
 //! An index of bits against a map of its rows, and its file.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -96,9 +97,9 @@ fn any_history_gives_the_ranking_of_the_rows_that_pass() {
 fn wrong_ids_and_widths_and_a_cancelled_search_change_nothing() {
     let mut index = fixture_index();
     let narrow = BitView::new(&[1], 1, 1).unwrap();
-    assert!(matches!(index.add(&[2], view(&[1; WIDTH])), Err(IndexError::IdExists { id: 2 })));
-    assert!(matches!(index.replace(&[3], view(&[1; WIDTH])), Err(IndexError::NoSuchId { id: 3 })));
-    assert!(matches!(index.upsert(&[2], narrow), Err(IndexError::Input(_))));
+    assert_matches!(index.add(&[2], view(&[1; WIDTH])), Err(IndexError::IdExists { id: 2 }));
+    assert_matches!(index.replace(&[3], view(&[1; WIDTH])), Err(IndexError::NoSuchId { id: 3 }));
+    assert_matches!(index.upsert(&[2], narrow), Err(IndexError::Input(_)));
     assert!(BitIndex::new(0).is_err() && BitIndex::new((1 << 22) + 1).is_err());
 
     let control = Control::new();
@@ -122,7 +123,7 @@ fn the_version_1_file_opens_and_is_what_save_writes() {
     index.save(&path).unwrap();
     assert_eq!(fs::read(&path).unwrap(), FIXTURE);
 
-    assert!(matches!(Index::open(&path), Err(IndexError::WrongKind { kind: "BitIndex", .. })));
+    assert_matches!(Index::open(&path), Err(IndexError::WrongKind { kind: "BitIndex", .. }));
     BitIndex::new(WIDTH).unwrap().save(&path).unwrap();
     assert!(BitIndex::open(&path).unwrap().is_empty());
 }
@@ -130,11 +131,12 @@ fn the_version_1_file_opens_and_is_what_save_writes() {
 #[test]
 fn every_changed_byte_and_every_truncation_is_reported() {
     for at in 0..FIXTURE.len() {
-        assert!(matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. })), "{at}");
+        assert_matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. }), "{at}");
         let mut bytes = FIXTURE.to_vec();
         bytes[at] ^= 1 << (at % 8);
-        assert!(
-            matches!(open(&bytes), Err(IndexError::Damaged { .. } | IndexError::NotAnIndex { .. })),
+        assert_matches!(
+            open(&bytes),
+            Err(IndexError::Damaged { .. } | IndexError::NotAnIndex { .. }),
             "{at}"
         );
     }

@@ -1,5 +1,6 @@
 //! A sparse index against a map of its rows, and its file.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -71,9 +72,9 @@ proptest! {
 fn wrong_ids_and_dimensions_are_refused() {
     let mut index = fixture_index();
     let row = |dim| SparseBatch::view(dim, &[0, 1], &[0], &[1.0]).unwrap();
-    assert!(matches!(index.add(&[2], &row(1_000)), Err(IndexError::IdExists { id: 2 })));
-    assert!(matches!(index.replace(&[3], &row(1_000)), Err(IndexError::NoSuchId { id: 3 })));
-    assert!(matches!(index.upsert(&[2], &row(9)), Err(IndexError::Input(_))));
+    assert_matches!(index.add(&[2], &row(1_000)), Err(IndexError::IdExists { id: 2 }));
+    assert_matches!(index.replace(&[3], &row(1_000)), Err(IndexError::NoSuchId { id: 3 }));
+    assert_matches!(index.upsert(&[2], &row(9)), Err(IndexError::Input(_)));
     let found = index.search(&Kernels::scalar().unwrap(), &row(2_000), SparseMetric::Dot, None, None);
     assert_eq!(found, Err(KernelError::DimensionMismatch { got: 2_000, expected: 1_000 }));
     assert!(index.iter().eq(fixture_index().iter()));
@@ -92,9 +93,9 @@ fn the_version_1_file_opens_and_is_what_save_writes() {
     index.save(&path).unwrap();
     assert_eq!(fs::read(&path).unwrap(), FIXTURE);
 
-    assert!(matches!(Index::open(&path), Err(IndexError::WrongKind { kind: "SparseIndex", .. })));
+    assert_matches!(Index::open(&path), Err(IndexError::WrongKind { kind: "SparseIndex", .. }));
     Index::new(3).unwrap().save(&path).unwrap();
-    assert!(matches!(SparseIndex::open(&path), Err(IndexError::WrongKind { kind: "Index", .. })));
+    assert_matches!(SparseIndex::open(&path), Err(IndexError::WrongKind { kind: "Index", .. }));
     SparseIndex::new(3).unwrap().save(&path).unwrap();
     assert!(SparseIndex::open(&path).unwrap().is_empty());
 }
@@ -102,11 +103,12 @@ fn the_version_1_file_opens_and_is_what_save_writes() {
 #[test]
 fn every_changed_byte_and_every_truncation_is_reported() {
     for at in 0..FIXTURE.len() {
-        assert!(matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. })), "{at}");
+        assert_matches!(open(&FIXTURE[..at]), Err(IndexError::Truncated { .. }), "{at}");
         let mut bytes = FIXTURE.to_vec();
         bytes[at] ^= 1 << (at % 8);
-        assert!(
-            matches!(open(&bytes), Err(IndexError::Damaged { .. } | IndexError::NotAnIndex { .. })),
+        assert_matches!(
+            open(&bytes),
+            Err(IndexError::Damaged { .. } | IndexError::NotAnIndex { .. }),
             "{at}"
         );
     }

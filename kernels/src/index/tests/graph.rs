@@ -1,5 +1,7 @@
 //! An index with a graph: changes, filters and files. `tests/agreement` has its digests.
 
+use std::assert_matches;
+
 use super::*;
 
 const ROWS: usize = 8_000;
@@ -190,7 +192,7 @@ fn a_cancelled_or_refused_graph_leaves_the_index_as_it_was() {
         control.cancel();
         building.join().unwrap()
     });
-    assert!(matches!(result, Err(IndexError::Input(KernelError::Cancelled))));
+    assert_matches!(result, Err(IndexError::Input(KernelError::Cancelled)));
     let refusal = index.train(best(), &TrainOptions { lists: Some(4), ..options }).unwrap_err();
     assert!(refusal.to_string().contains("a graph has no lists"));
     assert_eq!(index.training().unwrap().method(), TrainMethod::Lists);

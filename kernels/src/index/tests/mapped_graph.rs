@@ -1,5 +1,6 @@
 //! A graph that is searched in its files.
 
+use std::assert_matches;
 use std::path::PathBuf;
 
 use tempfile::TempDir;
@@ -122,7 +123,7 @@ fn damage_that_no_search_has_reached_is_not_saved_under_new_checksums() {
         let results =
             [open().save(&copy), open().refresh(best(), None), open().add(&[9_000], view(&rows(1, 2)))];
         for result in results {
-            assert!(matches!(result, Err(IndexError::Damaged { .. })), "at {percent} %: {result:?}");
+            assert_matches!(result, Err(IndexError::Damaged { .. }), "at {percent} %: {result:?}");
         }
         assert!(!copy.exists());
     }
@@ -147,8 +148,5 @@ fn the_nodes_survive_a_touch_and_an_overwritten_file_is_an_error() {
     bytes[1_000] ^= 1;
     fs::write(&nodes, bytes).unwrap();
     let error = answers(&mapped, &queries).unwrap_err();
-    assert!(
-        matches!(&error, IndexError::Input(KernelError::FileChanged { path }) if *path == nodes),
-        "{error}"
-    );
+    assert_matches!(&error, IndexError::Input(KernelError::FileChanged { path }) if *path == nodes);
 }

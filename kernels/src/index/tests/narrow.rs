@@ -1,5 +1,7 @@
 //! An index of narrow rows answers as one of the same values in f32.
 
+use std::assert_matches;
+
 use super::*;
 use crate::index::TypedIndex;
 use crate::types::RowType;
@@ -42,7 +44,7 @@ fn searches_changes_and_files_give_the_answers_of_f32() {
         assert_eq!([reopened.row_type(), mapped.row_type()], [row_type; 2]);
         assert_eq!((reopened.get(1).as_deref(), widened.get(1)), (wide.get(1), wide.get(1)));
         assert_eq!(mapped.widened_entry(0).unwrap(), Some((1, wide.get(1).unwrap().into())));
-        assert!(matches!(mapped.entry(0), Err(IndexError::NarrowRows { .. })));
+        assert_matches!(mapped.entry(0), Err(IndexError::NarrowRows { .. }));
 
         let queries = Vec::from_iter(whole_rows(20, 2, row_type).iter().map(|x| x + 0.3));
         let queries = view(&queries);
@@ -75,7 +77,7 @@ fn a_value_that_the_type_cannot_hold_is_refused_and_changes_nothing() {
             let values = [0.0, 0.0, 1.0, value];
             let error = index.upsert(&[1, 2], DenseView::new(&values, 2, 2).unwrap()).unwrap_err();
             let expected = KernelError::NotStorable { row: 1, column: 1, got: value, row_type };
-            assert!(matches!(&error, IndexError::Input(cause) if *cause == expected), "{error}");
+            assert_matches!(&error, IndexError::Input(cause) if *cause == expected);
         }
         assert_eq!((index.len(), index.get(1).as_deref()), (1, Some(&fit[..])));
     }

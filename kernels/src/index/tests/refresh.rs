@@ -1,5 +1,6 @@
 //! Refreshes and snapshots: the stated recall, the same result everywhere, and no change lost.
 
+use std::assert_matches;
 use std::num::NonZeroU32;
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -190,7 +191,7 @@ fn an_index_can_be_refreshed_when_it_is_empty_and_when_it_has_grown_again() {
 
 #[test]
 fn a_cancelled_or_refused_refresh_leaves_the_index_as_it_was() {
-    assert!(matches!(index_of(&rows(9, 1)).refresh(best(), None), Err(IndexError::NotTrained)));
+    assert_matches!(index_of(&rows(9, 1)).refresh(best(), None), Err(IndexError::NotTrained));
     for method in METHODS {
         let mut index = trained_by(method, &rows(600, 1), 0);
         add_from(&mut index, 600, &rows(100, 2));
@@ -199,7 +200,7 @@ fn a_cancelled_or_refused_refresh_leaves_the_index_as_it_was() {
         let control = Control::new();
         control.cancel();
         let cancelled = index.refresh(&best().with_control(&control), None);
-        assert!(matches!(cancelled, Err(IndexError::Input(KernelError::Cancelled))));
+        assert_matches!(cancelled, Err(IndexError::Input(KernelError::Cancelled)));
         assert!(index.refresh(best(), Some(view(&[]))).is_err());
         assert!(index.refresh(best(), Some(DenseView::new(&[1.0], 1, 1).unwrap())).is_err());
         assert!(saved(&index) == before);

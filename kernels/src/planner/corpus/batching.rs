@@ -4,6 +4,7 @@
 //! millisecond, and are then submitted as one batch. Each gets the result that it would have got alone. Callers wait on
 //! their own threads, because blocking a pool thread could stall the search that they are waiting for.
 
+use std::mem::DropGuard;
 use std::ops::Range;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -132,18 +133,14 @@ impl SearchBatcher {
 
     /// Runs `run` while the state shows a search in flight.
     fn submit<T>(&self, mut state: MutexGuard<'_, State>, run: impl FnOnce() -> T) -> T {
-        /// Ends the search, also on a panic.
-        struct InFlight<'a>(&'a SearchBatcher);
-        impl Drop for InFlight<'_> {
-            fn drop(&mut self) {
-                self.0.state().in_flight -= 1;
-                self.0.changed.notify_all();
-            }
-        }
-
         state.in_flight += 1;
         drop(state);
-        let _in_flight = InFlight(self);
+
+        // Ends the search, also on a panic.
+        let _in_flight = DropGuard::new((), |()| {
+            self.state().in_flight -= 1;
+            self.changed.notify_all();
+        });
         run()
     }
 

@@ -1,5 +1,6 @@
 //! Packed rows at every level against the reference backend.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 
 use rand_chacha::ChaCha8Rng;
@@ -125,9 +126,9 @@ fn a_control_stops_a_join() {
 #[test]
 fn wrong_shapes_are_refused() {
     let view = |rows, width| BitView::new(&[0; 6], rows, width);
-    assert!(matches!(view(2, 2), Err(KernelError::LengthMismatch { got: 6, expected: 4, .. })));
-    assert!(matches!(view(1, 0), Err(KernelError::ZeroDimension)));
-    assert!(matches!(view(0, 1 << 23), Err(KernelError::TooLarge { .. })));
+    assert_matches!(view(2, 2), Err(KernelError::LengthMismatch { got: 6, expected: 4, .. }));
+    assert_matches!(view(1, 0), Err(KernelError::ZeroDimension));
+    assert_matches!(view(0, 1 << 23), Err(KernelError::TooLarge { .. }));
     let found =
         Kernels::detect().unwrap().search_bits(view(2, 3).unwrap(), view(3, 2).unwrap(), Hamming, None, None);
     assert_eq!(

@@ -50,7 +50,7 @@ impl FromStr for Decimal {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let bad = || KernelError::BadDecimal { got: text.to_owned() };
-        let unsigned = text.strip_prefix('-').unwrap_or(text);
+        let unsigned = text.trim_prefix('-');
         let (whole, places) = unsigned.split_once('.').unwrap_or((unsigned, ""));
         let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
         if whole.is_empty() || places.len() > 4 || !digits(whole) || !digits(places) {
@@ -157,6 +157,8 @@ impl std::ops::Deref for Thresholds {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -183,26 +185,26 @@ mod tests {
             edit(&mut builder);
             builder.build().unwrap_err()
         };
-        assert!(matches!(
+        assert_matches!(
             build(|b| b.opposite = Decimal(0)),
             KernelError::BadThreshold { name: "opposite", .. }
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             build(|b| b.orthogonal = Decimal(7_000)),
             KernelError::BadThreshold { name: "orthogonal", max: Decimal(6_999), .. }
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             build(|b| b.conflict = Decimal(9_901)),
             KernelError::BadThreshold { name: "conflict", .. }
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             build(|b| b.identical = Decimal(10_001)),
             KernelError::BadThreshold { name: "identical", .. }
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             build(|b| b.structural = Decimal(0)),
             KernelError::BadThreshold { name: "structural", .. }
-        ));
+        );
         assert_eq!(
             build(|b| b.structural = Decimal(0)).to_string(),
             "threshold structural is 0: must lie in 0.0001..=1.0001"

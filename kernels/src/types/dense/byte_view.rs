@@ -211,21 +211,23 @@ impl<'a> TryFrom<&'a Int8Rows> for ByteView<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn refuses_wrong_shapes_and_codes_with_an_offset() {
-        assert!(matches!(
+        assert_matches!(
             ByteView::new(&[1; 5], 2, 3),
             Err(KernelError::LengthMismatch { got: 5, expected: 6, .. })
-        ));
-        assert!(matches!(ByteView::new(&[], 3, 0), Err(KernelError::ZeroDimension)));
-        assert!(matches!(ByteView::new(&[], usize::MAX, 1), Err(KernelError::TooLarge { .. })));
+        );
+        assert_matches!(ByteView::new(&[], 3, 0), Err(KernelError::ZeroDimension));
+        assert_matches!(ByteView::new(&[], usize::MAX, 1), Err(KernelError::TooLarge { .. }));
         let limit = u32::MAX as usize;
-        assert!(matches!(ByteView::new(&[], limit, limit), Err(KernelError::LengthMismatch { .. })));
+        assert_matches!(ByteView::new(&[], limit, limit), Err(KernelError::LengthMismatch { .. }));
         let scales = vec![Int8Scale { scale: 1.0, offset: 2.0 }];
         let rows = Int8Rows::new(Int8Mode::MinMax, 2, &[3, 4], scales).unwrap();
-        assert!(matches!(ByteView::try_from(&rows), Err(KernelError::NotCanonical { .. })));
+        assert_matches!(ByteView::try_from(&rows), Err(KernelError::NotCanonical { .. }));
         let scales = vec![Int8Scale { scale: 1.0, offset: 0.0 }];
         let rows = Int8Rows::new(Int8Mode::Symmetric, 2, &[3, 4], scales).unwrap();
         assert_eq!(ByteView::try_from(&rows).unwrap().row(0), [3, 4]);

@@ -39,15 +39,17 @@ impl DenseRows {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn refuses_what_a_view_refuses() {
         let mut values = AlignedBuf::zeroed(4);
         values[3] = f32::NAN;
-        assert!(matches!(DenseRows::new(values.clone(), 2, 2), Err(KernelError::NonFinite { position: 3 })));
+        assert_matches!(DenseRows::new(values.clone(), 2, 2), Err(KernelError::NonFinite { position: 3 }));
         values[3] = 4.0;
-        assert!(matches!(DenseRows::new(values.clone(), 3, 2), Err(KernelError::LengthMismatch { .. })));
+        assert_matches!(DenseRows::new(values.clone(), 3, 2), Err(KernelError::LengthMismatch { .. }));
         assert_eq!(DenseRows::new(values, 2, 2).unwrap().view().row(1), [0.0, 4.0]);
     }
 }

@@ -126,6 +126,8 @@ pub(in crate::types) fn checked_len(rows: usize, dim: usize, stride: usize) -> R
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -137,20 +139,20 @@ mod tests {
 
     #[test]
     fn refuses_wrong_shapes_and_values() {
-        assert!(matches!(
+        assert_matches!(
             DenseView::new(&[1.0; 5], 2, 3),
             Err(KernelError::LengthMismatch { got: 5, expected: 6, .. })
-        ));
-        assert!(matches!(DenseView::new(&[], 3, 0), Err(KernelError::ZeroDimension)));
-        assert!(matches!(
+        );
+        assert_matches!(DenseView::new(&[], 3, 0), Err(KernelError::ZeroDimension));
+        assert_matches!(
             DenseView::with_stride(&[1.0; 4], 2, 2, 1),
             Err(KernelError::LengthMismatch { what: "stride", .. })
-        ));
-        assert!(matches!(DenseView::with_stride(&[], usize::MAX, 1, 1), Err(KernelError::TooLarge { .. })));
-        assert!(matches!(
+        );
+        assert_matches!(DenseView::with_stride(&[], usize::MAX, 1, 1), Err(KernelError::TooLarge { .. }));
+        assert_matches!(
             DenseView::new(&[0.0, 1.0, 2.0, f32::NAN], 2, 2),
             Err(KernelError::NonFinite { position: 3 })
-        ));
+        );
         assert_eq!(DenseView::new(&[], 0, 7).unwrap().rows(), 0);
     }
 }

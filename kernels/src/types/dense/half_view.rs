@@ -198,16 +198,18 @@ fn first_non_finite(kind: HalfKind, bits: &[u16]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn refuses_wrong_shapes_and_what_is_not_finite() {
-        assert!(matches!(
+        assert_matches!(
             HalfView::f16(&[f16::ONE; 5], 2, 3),
             Err(KernelError::LengthMismatch { got: 5, expected: 6, .. })
-        ));
-        assert!(matches!(HalfView::bf16(&[], 1, 0), Err(KernelError::ZeroDimension)));
-        assert!(matches!(HalfView::bf16(&[], usize::MAX, 1), Err(KernelError::TooLarge { .. })));
+        );
+        assert_matches!(HalfView::bf16(&[], 1, 0), Err(KernelError::ZeroDimension));
+        assert_matches!(HalfView::bf16(&[], usize::MAX, 1), Err(KernelError::TooLarge { .. }));
         for bad in [f16::NAN, f16::INFINITY, f16::NEG_INFINITY] {
             let mut data = vec![f16::MAX; 3_000];
             data[2_999] = bad;
@@ -216,7 +218,7 @@ mod tests {
             assert_eq!(got, KernelError::NonFinite { position: 2_100 });
         }
         let infinite = [bf16::MAX, bf16::MIN, bf16::NEG_INFINITY];
-        assert!(matches!(HalfView::bf16(&infinite, 3, 1), Err(KernelError::NonFinite { position: 2 })));
+        assert_matches!(HalfView::bf16(&infinite, 3, 1), Err(KernelError::NonFinite { position: 2 }));
         assert_eq!(HalfView::bf16(&infinite[..2], 2, 1).unwrap().rows(), 2);
     }
 

@@ -152,15 +152,14 @@ pub(in crate::types) fn check_scales(mode: Int8Mode, scales: &[Int8Scale]) -> Re
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn memory_that_nobody_has_is_an_error() {
         for (rows, dim) in [(usize::MAX, 2), (2, usize::MAX), (u32::MAX as usize, u32::MAX as usize)] {
-            assert!(matches!(
-                Int8Rows::zeroed(Int8Mode::MinMax, rows, dim),
-                Err(KernelError::TooLarge { .. })
-            ));
+            assert_matches!(Int8Rows::zeroed(Int8Mode::MinMax, rows, dim), Err(KernelError::TooLarge { .. }));
         }
         assert_eq!(Int8Rows::zeroed(Int8Mode::MinMax, 3, 0).unwrap().dim(), 0);
     }

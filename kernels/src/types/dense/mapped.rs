@@ -172,6 +172,7 @@ fn map(file: &File, offset: u64, bytes: usize) -> io::Result<Mmap> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::Write;
 
     use super::*;
@@ -198,22 +199,22 @@ mod tests {
     #[test]
     fn refuses_what_no_kernel_could_read() {
         let file = file(&[0; 6], &[1.0, f32::NAN]);
-        assert!(matches!(MappedRows::new(&file, 6, 1, 2), Err(MapError::Misaligned { offset: 6 })));
-        assert!(matches!(MappedRows::new(&file, 8, 1, 2), Err(MapError::TooShort { got: 14, expected: 16 })));
-        assert!(matches!(MappedRows::new(&file, u64::MAX, 1, 1), Err(MapError::TooShort { .. })));
+        assert_matches!(MappedRows::new(&file, 6, 1, 2), Err(MapError::Misaligned { offset: 6 }));
+        assert_matches!(MappedRows::new(&file, 8, 1, 2), Err(MapError::TooShort { got: 14, expected: 16 }));
+        assert_matches!(MappedRows::new(&file, u64::MAX, 1, 1), Err(MapError::TooShort { .. }));
         for (rows, dim) in [(usize::MAX, 2), (usize::MAX / 2, 1)] {
-            assert!(matches!(
+            assert_matches!(
                 MappedRows::new(&file, 0, rows, dim),
                 Err(MapError::Rows(KernelError::TooLarge { .. }))
-            ));
+            );
         }
-        assert!(matches!(MappedRows::new(&file, 0, 1, 0), Err(MapError::Rows(KernelError::ZeroDimension))));
+        assert_matches!(MappedRows::new(&file, 0, 1, 0), Err(MapError::Rows(KernelError::ZeroDimension)));
     }
 
     #[test]
     fn a_value_that_is_not_finite_is_found_at_its_position() {
         let file = file(&[0; 4], &[1.0, 2.0, f32::INFINITY, 4.0]);
         let error = MappedRows::new(&file, 4, 2, 2).unwrap_err();
-        assert!(matches!(error, MapError::Rows(KernelError::NonFinite { position: 2 })), "{error}");
+        assert_matches!(error, MapError::Rows(KernelError::NonFinite { position: 2 }));
     }
 }

@@ -69,6 +69,8 @@ fn round(position: usize, value: f64) -> Result<f32, KernelError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -85,6 +87,6 @@ mod tests {
         let refused = |value| DenseRows::from_f64(&[1.0, value], 2, 1).unwrap_err();
         assert_eq!(refused(-1e39), KernelError::BeyondF32 { position: 1, got: -1e39 });
         assert_eq!(refused(f64::NAN), KernelError::NonFinite { position: 1 });
-        assert!(matches!(DenseRows::from_f64(&[1.0], 1 << 30, 8), Err(KernelError::LengthMismatch { .. })));
+        assert_matches!(DenseRows::from_f64(&[1.0], 1 << 30, 8), Err(KernelError::LengthMismatch { .. }));
     }
 }

@@ -84,10 +84,10 @@ impl FromStr for Threshold {
         let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
 
         let (number, power) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let unsigned = number.strip_prefix(['-', '+']).unwrap_or(number);
+        let unsigned = number.trim_prefix(['-', '+']);
         let (whole, places) = unsigned.split_once('.').unwrap_or((unsigned, ""));
         let all = format!("{whole}{places}");
-        let power_digits = power.strip_prefix(['-', '+']).unwrap_or(power);
+        let power_digits = power.trim_prefix(['-', '+']);
         if all.is_empty() || !is_digits(&all) || power_digits.is_empty() || !is_digits(power_digits) {
             return Err(bad("expected a number such as 0.8, .5, 1e-5 or 250000"));
         }

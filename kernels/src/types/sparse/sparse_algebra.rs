@@ -235,6 +235,8 @@ fn combine(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use proptest::prelude::*;
 
@@ -246,13 +248,13 @@ mod tests {
     fn sums_drop_what_cancels_and_refuse_what_overflows() {
         assert_eq!(v(&[1.0, 2.0, 0.0]).add(&v(&[-1.0, 0.0, 3.0])).unwrap(), v(&[0.0, 2.0, 3.0]));
         assert_eq!(v(&[1.0, 2.0]).sub(&v(&[1.0, 2.0])).unwrap(), SparseVec::zero(2));
-        assert!(matches!(v(&[f32::MAX]).add(&v(&[f32::MAX])), Err(KernelError::NonFinite { .. })));
-        assert!(matches!(
+        assert_matches!(v(&[f32::MAX]).add(&v(&[f32::MAX])), Err(KernelError::NonFinite { .. }));
+        assert_matches!(
             v(&[1.0]).add(&v(&[1.0, 2.0])),
             Err(KernelError::DimensionMismatch { got: 2, expected: 1 })
-        ));
+        );
         for x in [v(&[1.0]), SparseVec::zero(1)] {
-            assert!(matches!(x.scale(f64::NAN), Err(KernelError::BadFactor { .. })));
+            assert_matches!(x.scale(f64::NAN), Err(KernelError::BadFactor { .. }));
         }
         assert_eq!(v(&[1.0]).scale(0.0).unwrap(), SparseVec::zero(1));
     }
@@ -269,7 +271,7 @@ mod tests {
         assert_eq!(v(&[4.0, 0.0]).weighted_average(&v(&[0.0, 4.0]), 1.0, 3.0).unwrap(), v(&[1.0, 3.0]));
         for (w1, w2) in [(1.0, -1.0), (f64::NAN, 1.0), (f64::MAX, f64::MAX)] {
             for x in [v(&[1.0]), SparseVec::zero(1)] {
-                assert!(matches!(x.weighted_average(&x, w1, w2), Err(KernelError::BadFactor { .. })));
+                assert_matches!(x.weighted_average(&x, w1, w2), Err(KernelError::BadFactor { .. }));
             }
         }
     }
@@ -289,7 +291,7 @@ mod tests {
         assert!(close(v(&[1.0]).weighted_jaccard(&v(&[-1.0])).unwrap(), 0.0));
         assert!(close(a.dot_dense(&[1.0, 1.0, 9.0, 9.0]).unwrap(), 7.0));
         let refused = a.dot_dense(&[1.0, f32::INFINITY, 9.0, 9.0]);
-        assert!(matches!(refused, Err(KernelError::NonFinite { position: 1 })));
+        assert_matches!(refused, Err(KernelError::NonFinite { position: 1 }));
     }
 
     #[test]

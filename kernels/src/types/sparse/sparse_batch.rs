@@ -268,6 +268,8 @@ pub(crate) fn check_row_pointers(indptr: &[usize], nnz: usize) -> Result<(), Ker
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -275,11 +277,11 @@ mod tests {
         let indices = [0, 1];
         let values = [1.0, 2.0];
         let view = |indptr: &'static [usize]| SparseBatch::view(2, indptr, &[0, 1], &[1.0, 2.0]).unwrap_err();
-        assert!(matches!(view(&[]), KernelError::LengthMismatch { what: "indptr", .. }));
-        assert!(matches!(view(&[1, 2]), KernelError::BadRowPointer { position: 0, got: 1, expected: 0 }));
-        assert!(matches!(view(&[0, 2, 1, 2]), KernelError::BadRowPointer { position: 2, got: 1, .. }));
-        assert!(matches!(view(&[0, 1]), KernelError::BadRowPointer { position: 1, got: 1, expected: 2 }));
-        assert!(matches!(view(&[0, usize::MAX]), KernelError::BadRowPointer { .. }));
+        assert_matches!(view(&[]), KernelError::LengthMismatch { what: "indptr", .. });
+        assert_matches!(view(&[1, 2]), KernelError::BadRowPointer { position: 0, got: 1, expected: 0 });
+        assert_matches!(view(&[0, 2, 1, 2]), KernelError::BadRowPointer { position: 2, got: 1, .. });
+        assert_matches!(view(&[0, 1]), KernelError::BadRowPointer { position: 1, got: 1, expected: 2 });
+        assert_matches!(view(&[0, usize::MAX]), KernelError::BadRowPointer { .. });
         assert!(SparseBatch::view(2, &[0, 1, 2], &indices, &values).is_ok());
     }
 
@@ -302,9 +304,9 @@ mod tests {
         let batch = SparseBatch::from_rows(2, &rows).unwrap();
         assert_eq!(batch, SparseBatch::view(2, &[0, 1, 1], &[0], &[1.0]).unwrap());
         let other = SparseVec::zero(3);
-        assert!(matches!(
+        assert_matches!(
             SparseBatch::from_rows(2, [&other]),
             Err(KernelError::DimensionMismatch { got: 3, expected: 2 })
-        ));
+        );
     }
 }

@@ -151,23 +151,25 @@ impl SparseVec {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn refuses_what_is_not_a_sparse_vector() {
         let new = |indices: &[u32], values: &[f32]| SparseVec::new(4, indices.to_vec(), values.to_vec());
-        assert!(matches!(new(&[0, 1], &[1.0]), Err(KernelError::LengthMismatch { got: 1, expected: 2, .. })));
-        assert!(matches!(new(&[1, 1], &[1.0, 2.0]), Err(KernelError::UnsortedIndices { position: 1, .. })));
-        assert!(matches!(new(&[2, 1], &[1.0, 2.0]), Err(KernelError::UnsortedIndices { .. })));
-        assert!(matches!(
+        assert_matches!(new(&[0, 1], &[1.0]), Err(KernelError::LengthMismatch { got: 1, expected: 2, .. }));
+        assert_matches!(new(&[1, 1], &[1.0, 2.0]), Err(KernelError::UnsortedIndices { position: 1, .. }));
+        assert_matches!(new(&[2, 1], &[1.0, 2.0]), Err(KernelError::UnsortedIndices { .. }));
+        assert_matches!(
             new(&[0, 4, 5], &[1.0; 3]),
             Err(KernelError::IndexOutOfBounds { position: 1, got: 4, dim: 4 })
-        ));
-        assert!(matches!(new(&[0], &[0.0]), Err(KernelError::ExplicitZero { position: 0 })));
-        assert!(matches!(new(&[0], &[-0.0]), Err(KernelError::ExplicitZero { position: 0 })));
+        );
+        assert_matches!(new(&[0], &[0.0]), Err(KernelError::ExplicitZero { position: 0 }));
+        assert_matches!(new(&[0], &[-0.0]), Err(KernelError::ExplicitZero { position: 0 }));
         for bad in [f32::NAN, f32::INFINITY, f32::NEG_INFINITY] {
-            assert!(matches!(new(&[0], &[bad]), Err(KernelError::NonFinite { position: 0 })));
-            assert!(matches!(SparseVec::from_dense(&[bad]), Err(KernelError::NonFinite { .. })));
+            assert_matches!(new(&[0], &[bad]), Err(KernelError::NonFinite { position: 0 }));
+            assert_matches!(SparseVec::from_dense(&[bad]), Err(KernelError::NonFinite { .. }));
         }
     }
 
