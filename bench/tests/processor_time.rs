@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tensor_bench::timing::{Budget, samples};
+use tensor_bench::record::timing::{Budget, samples};
 
 #[test]
 fn processor_time_counts_work_and_not_waiting() {

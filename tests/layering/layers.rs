@@ -31,12 +31,11 @@ pub fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
     names
 }
 
-/// A file without its tests and comments, and without the re-exports that keep deprecated items at their released
-/// paths.
+/// A file without its tests and comments.
 pub fn code(path: &Path) -> String {
     let text = read(path);
     let lines = text.split("mod tests {").next().unwrap_or_default().lines().map(str::trim_start);
-    lines.filter(|line| !line.starts_with("//") && !line.starts_with("pub use crate::compat")).collect()
+    lines.filter(|line| !line.starts_with("//")).collect()
 }
 
 #[test]

@@ -175,11 +175,6 @@ impl Options {
     ///
     /// # Errors
     /// A level this machine lacks, threads that cannot be started, nothing left to measure.
-    pub fn kernels(&self, default: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
-        self.kernels_at(&default.iter().copied().map(CpuLevel::from).collect::<Vec<_>>())
-    }
-
-    /// As [`kernels`](Self::kernels), with the finer levels.
     pub(crate) fn kernels_at(&self, default: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
         let mut levels: Vec<CpuLevel> = if self.isa.is_empty() { default.to_vec() } else { Vec::new() };
         for chosen in &self.isa {

@@ -12,7 +12,6 @@ use super::progress::Progress;
 use super::roofline::{self, Limit};
 use super::user_data::UserData;
 use crate::error::BenchError;
-pub use crate::record::names::KERNELS as OURS;
 use crate::record::names::KERNELS;
 use crate::record::timing::interleaved;
 use crate::record::work::Work;
@@ -148,11 +147,6 @@ impl Bench {
     }
 
     /// Our handles at these levels, unless others were chosen, and the GPU where that was.
-    pub fn kernels_and_gpu(&self, levels: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
-        self.levels_and_gpu(&levels.iter().copied().map(CpuLevel::from).collect::<Vec<_>>())
-    }
-
-    /// As [`kernels_and_gpu`](Self::kernels_and_gpu), with the finer levels.
     pub(crate) fn levels_and_gpu(&self, levels: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
         let mut kernels = self.options.kernels_at(levels)?;
         kernels.extend(self.gpu.clone());

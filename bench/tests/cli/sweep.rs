@@ -114,6 +114,6 @@ fn an_alias_selects_its_workload_and_compares_with_it() {
         assert!(file.contains(r#""w6""#) && !file.contains("nearest-centroid"), "{file}");
         record.cases.iter_mut().for_each(|case| "nearest-centroid".clone_into(&mut case.workload));
         let now = Record::read(&folder.path().join("run.json")).unwrap();
-        assert_eq!(tensor_bench::compare::compare(&record, &now).changes.len(), now.cases.len());
+        assert_eq!(tensor_bench::record::compare::compare(&record, &now).changes.len(), now.cases.len());
     }
 }

@@ -20,7 +20,6 @@ mod audit;
 mod client;
 mod cluster;
 mod codebooks;
-mod compat;
 mod connection;
 #[cfg(test)]
 mod connection_tests;
@@ -47,7 +46,6 @@ mod tls;
 mod tls_tests;
 mod tokens;
 mod transactions;
-mod unwind;
 mod vectors;
 mod watch;
 mod workspace;

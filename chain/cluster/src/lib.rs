@@ -1,5 +1,7 @@
 //! A chain replicated with Raft, and the transport between its nodes.
 //!
+//! This crate is internal: only the other crates of this workspace use it, and any release may change it.
+//!
 //! A [`Replica`] is one node. It sends requests through a [`PeerLink`](link::PeerLink) and serves them
 //! through its [`PeerService`](link::PeerService). The caller chooses the transport.
 //!

@@ -34,7 +34,6 @@ pub mod replicated;
 mod apply;
 mod chain;
 mod codebook;
-mod compat;
 mod config;
 mod delta;
 mod error;
@@ -63,12 +62,10 @@ pub use codebook::{
     CodebookConfig, CodebookEntry, CodebookError, CodebookManager, GlobalCodebook, HierarchicalQuantization,
     LocalCodebook, LocalCodebookStats, PruningStrategy,
 };
-#[expect(deprecated, reason = "released names")]
-pub use compat::{ConsensusManager, Omitted, Stamp, Transaction};
 pub use config::{AutoMergeConfig, ChainConfig, Clock, SystemClock};
 pub use delta::embedding::{Computed, EmbeddingError, EmbeddingState, Initial, Stage};
 pub use delta::encoder::{DEFAULT_EMBEDDING_DIM, OperationEncoder};
-pub use delta::merge::config::{ConflictDetectorConfig, ConsensusConfig};
+pub use delta::merge::config::ConsensusConfig;
 pub use delta::merge::keyed_delta::KeyedDelta;
 pub use delta::merge::manager::{
     BatchConflict, ConflictDetector, ConflictResult, ConsensusError, MergeAction,
@@ -93,7 +90,7 @@ pub use model::operation::{
     MAX_VALUE_BYTES, Operation, TransactionError,
 };
 pub use model::parameters::Parameters;
-pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};
+pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, Rejection};
 pub use primitives::identity::{Identity, PublicIdentity};
 pub use primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
 #[doc(hidden)]

@@ -1,4 +1,7 @@
 //! What a node does without a quorum: failure detection by SWIM, and a CRDT store that converges by gossip.
+//!
+//! A program can use the [`store`] and its [`crdt`] types without a node. The other modules are internal, and any
+//! release may change them.
 #![forbid(unsafe_code)]
 
 pub mod clock;

@@ -3,12 +3,9 @@
 use std::thread::JoinHandle;
 
 use tensor_kernels::Kernels;
-#[cfg(not(feature = "gpu"))]
-pub use tensor_tools::device::NO_GPU;
 pub use tensor_tools::device::{gpu_in_use, why_not};
 
 use crate::config::Config;
-pub use crate::config::Device;
 use crate::exit::Failure;
 
 /// See [`tensor_tools::device::open`].
@@ -16,13 +13,8 @@ pub fn open(config: &Config) -> Result<Kernels, Failure> {
     Ok(tensor_tools::device::open(&config.local())?)
 }
 
-/// Measures a GPU beside the CPU in the background, for processes that live long. The thread has to be waited for
-/// before the process ends: it may be in the middle of a driver.
-pub fn measure_in_background(kernels: &Kernels) -> Option<JoinHandle<()>> {
-    measure_and_then(kernels, || {})
-}
-
-/// As [`measure_in_background`]. `then` runs after the measurement, and is dropped if there is none.
+/// Measures the GPU in the background, if the kernels choose their device. `then` runs after the measurement, and is
+/// dropped if there is none.
 pub(crate) fn measure_and_then(
     kernels: &Kernels,
     then: impl FnOnce() + Send + 'static,

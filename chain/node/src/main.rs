@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand};
 use tensor_kernels::internal::allocator::Watched;
-use tensor_node::cli::{AnyCommand, Program};
+use tensor_node::commands::program::{Command, Program};
 use tensor_node::exit::{Exit, Failure};
 use tensor_node::{commands, logging};
 use tensor_tools::{exit, interrupt, memory_limit, stderr};
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
 }
 
 fn run(cli: Program) -> Result<(), Failure> {
-    if matches!(cli.command, AnyCommand::Node(_)) {
+    if matches!(cli.command, Command::Node(_)) {
         tensor_tools::logging::start_queue()
             .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the log: {error}")))?;
     }
@@ -48,9 +48,9 @@ fn run(cli: Program) -> Result<(), Failure> {
     // These handle signals themselves: a node drains its requests, the demo stops its nodes, and the shell cancels a
     // statement.
     let watches = match &cli.command {
-        AnyCommand::Node(_) => true,
-        AnyCommand::Demo(args) => args.watches_for_interrupts(),
-        AnyCommand::Sql(args) => args.is_interactive(),
+        Command::Node(_) => true,
+        Command::Demo(args) => args.watches_for_interrupts(),
+        Command::Sql(args) => args.is_interactive(),
         _ => false,
     };
     if !watches {
@@ -58,5 +58,5 @@ fn run(cli: Program) -> Result<(), Failure> {
         interrupt::install()?;
     }
 
-    commands::run_any(cli.command, &config)
+    commands::run(cli.command, &config)
 }

@@ -1,5 +1,7 @@
 //! Shards: one Raft group and one chain each, and transactions across them by two-phase commit.
 //!
+//! This crate is internal: only the other crates of this workspace use it, and any release may change it.
+//!
 //! [`map`] says which shard has a key. [`groups::Shards`] reaches that shard from any node. [`driver::Driver`]
 //! commits transactions across shards, with the help of [`deadlock`], and takes a consistent [`cut`] for readers.
 

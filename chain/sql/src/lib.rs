@@ -1,5 +1,8 @@
 //! SQL over the ledger: five fixed tables, vector search with pgvector's operators, and the `CHAIN` statements.
 //!
+//! The example `serve` shows how a program offers its chain to PostgreSQL clients. What that example does not use is
+//! internal, and any release may change it.
+//!
 //! A [`Session`] runs statements on a [`Database`], which is an embedded chain or a cluster. There is no general query
 //! engine: a statement reads one table, and whatever is not supported is refused with SQLSTATE 0A000.
 //!

@@ -17,7 +17,6 @@ use tensor_chain::{Height, TensorChain, TensorStore};
 use crate::error::BenchError;
 use crate::harness::disk_folder::disk_folder;
 use crate::harness::runner::Bench;
-pub use crate::record::names::CHAIN as OURS;
 use crate::record::names::CHAIN;
 use crate::record::timing::{Budget, Samples, samples, timed};
 use crate::record::{Case, Record};

@@ -74,15 +74,8 @@ pub(crate) struct FileOptions {
     everyday: Option<PathBuf>,
 }
 
-/// Measures every workload whose name matches the filter, and leaves the table in [`Bench::table`].
-pub fn run(bench: &mut Bench, options: &PeerOptions) -> Result<(), BenchError> {
-    let mut table = String::new();
-    let ended = stream(bench, options, &FileOptions::default(), &mut |text| table.push_str(text));
-    bench.table = Some(table);
-    ended
-}
-
-/// As [`run`], but passes each line of the table to `print` as soon as it is measured.
+/// Measures every workload whose name matches the filter, and passes each line of the table to `print` as soon as it
+/// is measured.
 pub(crate) fn stream(
     bench: &mut Bench,
     options: &PeerOptions,

@@ -89,9 +89,6 @@ pub use version::{MemberVersion, Versions};
 pub(crate) use write_batch::fixed_point;
 pub use write_batch::{WriteBatch, WriteBatches, WriteOperation};
 
-#[expect(deprecated, reason = "their released paths")]
-pub use crate::compat::{Batch, Batches, Operation};
-
 /// Request header of a write: the session's client id.
 pub const CLIENT_ID_HEADER: &str = "x-client-id";
 /// Request header of a write: its sequence number in the session. A repeated number returns the earlier

@@ -183,6 +183,44 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_in_json_is_a_changeset() {
+        let text = r#"{"begin_height": 7, "reads": ["b", "a"], "embedding": [0.5, 0],
+            "ops": [{"op": "put", "key": "k", "value": {"hex": "00ff"}}, {"op": "cas", "key": "l", "new": {"text": "n"}}]}"#;
+        let changeset = changeset(text).unwrap();
+        assert_eq!(changeset.begin_height(), Some(Height(7)));
+        assert_eq!(changeset.reads().iter().collect::<Vec<_>>(), ["a", "b"]);
+        assert_eq!(
+            changeset.transactions(),
+            [
+                Operation::Put { key: "k".into(), data: vec![0, 255] },
+                Operation::CompareAndSwap { key: "l".into(), expected: None, new: b"n".to_vec() }
+            ]
+        );
+        assert_eq!(changeset.supplied_delta().map(DeltaVector::dim), Some(2));
+    }
+
+    #[test]
+    fn what_is_misspelt_or_not_finite_is_refused() {
+        for text in [
+            r#"{"ops": [], "read": []}"#,
+            r#"{"ops": [{"op": "put", "key": "k", "value": {"text": "v"}, "ttl": 3}]}"#,
+            r#"{"ops": [{"op": "put", "key": "k", "key": "l", "value": {"text": "v"}}]}"#,
+            r#"{"ops": [{"op": "drop", "key": "k"}]}"#,
+            r#"{"ops": [], "embedding": [NaN]}"#,
+            r#"{"ops": [], "embedding": [1e400]}"#,
+            r#"{"ops": [], "embedding": [1e39]}"#,
+        ] {
+            assert!(serde_json::from_str::<WriteBatch>(text).is_err(), "{text}");
+        }
+
+        let mut infinite = WriteBatch::new(vec![WriteOperation::Delete { key: "k".into() }]);
+        infinite.embedding = Some(Vector::Dense(vec![f32::INFINITY]));
+        assert!(infinite.into_changeset().is_err());
+        let not_hex = WriteOperation::Put { key: "k".into(), value: Data::Hex("0".into()) };
+        assert_eq!(not_hex.into_step().unwrap_err(), failed(crate::text::NotHex));
+    }
+
+    #[test]
     fn an_addition_keeps_its_position_and_its_flag() {
         let text = r#"{"begin_height": 3, "ops": [{"op": "delete", "key": "a"},
             {"op": "add", "key": "b", "vector": {"dim": 2, "indices": [1], "values": [4]}, "deduplicate": true}]}"#;

@@ -356,7 +356,7 @@ mod tests {
     use crate::api::SessionRequest;
     use crate::link::MAX_FRAME_BYTES;
     use tensor_chain::replicated::two_phase::TxId;
-    use tensor_chain::{Changeset, MAX_KEY_BYTES, MAX_TOLD_BYTES, Operation};
+    use tensor_chain::{Changeset, MAX_ECHOED_BYTES, MAX_KEY_BYTES, Operation};
 
     #[test]
     fn every_outcome_arrives_with_its_details() {
@@ -414,8 +414,8 @@ mod tests {
     fn a_response_with_many_stored_values_fits_a_frame() {
         let key = || "k".to_owned();
         let differs =
-            Rejection::ValueDiffers { key: key(), expected: None, found: Some(vec![0; MAX_TOLD_BYTES]) };
-        let count = 2 * MAX_FRAME_BYTES / MAX_TOLD_BYTES;
+            Rejection::ValueDiffers { key: key(), expected: None, found: Some(vec![0; MAX_ECHOED_BYTES]) };
+        let count = 2 * MAX_FRAME_BYTES / MAX_ECHOED_BYTES;
         let failed = |rejection| -> WriteResult { Err(SubmitError::Rejected(rejection).into()) };
         let frame = encode_responses(vec![Response::Writes(vec![failed(differs.clone()); count])]);
         assert!(frame.len() < MAX_FRAME_BYTES);

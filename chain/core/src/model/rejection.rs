@@ -4,11 +4,8 @@ use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::encoding::DecodeError;
 use crate::primitives::ids::Height;
 
-/// Maximum value bytes echoed in a rejection. A block can have 1,000 rejections, each cached for client retries. Also
-/// named [`MAX_ECHOED_BYTES`].
-pub const MAX_TOLD_BYTES: usize = 2 << 10;
-/// Maximum value bytes echoed in a rejection: an alias of [`MAX_TOLD_BYTES`].
-pub const MAX_ECHOED_BYTES: usize = MAX_TOLD_BYTES;
+/// Maximum value bytes echoed in a rejection. A block can have 1,000 rejections, each cached for client retries.
+pub const MAX_ECHOED_BYTES: usize = 2 << 10;
 
 /// Why one changeset was rejected. The rest of its batch is unaffected.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -55,7 +52,7 @@ pub enum Rejection {
         /// The actual value; `None` means absent.
         found: Option<Vec<u8>>,
     },
-    /// Like [`ValueDiffers`](Self::ValueDiffers), when the two values together exceed [`MAX_TOLD_BYTES`].
+    /// Like [`ValueDiffers`](Self::ValueDiffers), when the two values together exceed [`MAX_ECHOED_BYTES`].
     #[error("key {key:?} does not hold the expected value; the values are too long to show")]
     LongValueDiffers {
         /// The key.
@@ -145,7 +142,7 @@ impl Rejection {
     pub(crate) fn value_differs(key: &str, expected: Option<&[u8]>, found: Option<Vec<u8>>) -> Self {
         let key = key.to_owned();
         let bytes = expected.map_or(0, <[u8]>::len) + found.as_ref().map_or(0, Vec::len);
-        match bytes <= MAX_TOLD_BYTES {
+        match bytes <= MAX_ECHOED_BYTES {
             true => Self::ValueDiffers { key, expected: expected.map(<[u8]>::to_vec), found },
             false => Self::LongValueDiffers { key },
         }

@@ -32,12 +32,4 @@ impl TensorChain {
         };
         Ok((there.to_sparse()?.cosine_similarity(&here.to_sparse()?)? + 1.0) / 2.0)
     }
-
-    /// An alias of [`state_similarity`](Self::state_similarity).
-    ///
-    /// # Errors
-    /// The chain is not initialized, or storage cannot be read.
-    pub fn nearness(&self, height: Height) -> Result<f64, ChainError> {
-        self.state_similarity(height)
-    }
 }

@@ -52,6 +52,3 @@ pub use version::{
     BASES, DOCUMENTS, FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES,
     check_proposal, check_supported,
 };
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::compat::Electorate;

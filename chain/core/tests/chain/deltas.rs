@@ -38,14 +38,14 @@ fn chain_of_batches(count: usize) -> TensorChain {
 #[test]
 fn an_earlier_state_is_as_near_as_the_deltas_up_to_it_point_where_all_of_them_do() {
     let chain = chain();
-    assert_eq!(chain.nearness(Height(0)).unwrap(), 0.5, "nothing was supplied");
+    assert_eq!(chain.state_similarity(Height(0)).unwrap(), 0.5, "nothing was supplied");
     for (key, dense) in
         [("a", [3.0, 0.0, 0.0, 0.0]), ("b", [-4.0, 0.0, 0.0, 0.0]), ("c", [1.0, 1.0, 0.0, 0.0])]
     {
         chain.commit(begin_delta(&chain, key, &dense)).unwrap();
     }
     // The sums are (3, 0), (-1, 0) and (0, 1).
-    let near = |height| chain.nearness(Height(height)).unwrap();
+    let near = |height| chain.state_similarity(Height(height)).unwrap();
     assert_eq!([near(0), near(1), near(2), near(3), near(9)], [0.5, 0.5, 0.5, 1.0, 1.0]);
     chain.put("d", "nothing supplied").unwrap();
     assert_eq!([near(2), near(3), near(4)], [0.5, 1.0, 1.0]);
@@ -71,9 +71,9 @@ fn what_was_committed_before_the_latest_deltas_has_no_part_in_nearness() {
     };
     (1..=512).for_each(commit_two);
     assert_eq!(chain.height(), Height(512));
-    assert!(chain.nearness(Height(1)).unwrap() > 0.99);
+    assert!(chain.state_similarity(Height(1)).unwrap() > 0.99);
     commit_two(513);
-    assert_eq!(chain.nearness(Height(1)).unwrap(), 0.5);
+    assert_eq!(chain.state_similarity(Height(1)).unwrap(), 0.5);
 }
 
 #[test]

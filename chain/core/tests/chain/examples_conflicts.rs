@@ -22,7 +22,7 @@ fn delta(dense: &[f32], keys: &[&str], tx_id: u64) -> KeyedDelta {
 fn edits_of_different_positions_merge_by_addition() {
     let keys: HashSet<String> = HashSet::from(["users:1".to_owned()]);
     let first = KeyedDelta::new(vec![1.0, 0.0, 0.0], keys, 1).unwrap();
-    let second = KeyedDelta::from_dense(vec![0.0, 1.0, 0.0], vec!["users:2".to_owned()], 2).unwrap();
+    let second = KeyedDelta::new(vec![0.0, 1.0, 0.0], vec!["users:2".to_owned()], 2).unwrap();
 
     let conflict = manager().detect_conflict(&first, &second).unwrap();
     assert_eq!(conflict.class, Orthogonal);

@@ -83,10 +83,6 @@ pub struct Config {
     pub kernels: Option<Kernels>,
 }
 
-// As released. The thread pool in `kernels` keeps the compiler from inferring these.
-impl std::panic::UnwindSafe for Config {}
-impl std::panic::RefUnwindSafe for Config {}
-
 impl Config {
     /// The default settings for the node `me`.
     #[must_use]

@@ -76,10 +76,6 @@ pub struct Store {
     was_drained: bool,
 }
 
-// As released. The I/O error in `failure` keeps the compiler from inferring these.
-impl std::panic::UnwindSafe for Store {}
-impl std::panic::RefUnwindSafe for Store {}
-
 impl Store {
     /// Opens the store in `dir`, or creates it.
     ///

@@ -29,7 +29,7 @@ mod man;
 mod migrate;
 mod nearest;
 mod node;
-pub(crate) mod program;
+pub mod program;
 mod prove;
 mod prune;
 mod read;
@@ -71,8 +71,8 @@ pub use history::HistoryArgs;
 pub use import::{ImportArgs, ImportKind};
 pub use migrate::MigrateArgs;
 pub use nearest::NearestArgs;
-pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
-use program::{AnyCommand, ConfigCommand, Program};
+pub use node::{AddressArgs, NodeArgs};
+use program::{Command, ConfigCommand, Program};
 pub use prove::ProveArgs;
 pub use prune::PruneArgs;
 pub use read::ListArgs;
@@ -94,13 +94,11 @@ pub use verify_proof::VerifyProofArgs;
 pub use watch::WatchArgs;
 pub use write::{CasArgs, DeleteArgs, PutArgs};
 
-#[expect(deprecated, reason = "their released paths")]
-pub use crate::compat::{ClusterCommand, SnapshotCommand, run};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
-/// Runs any command of the program.
-pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
+/// Runs a command.
+pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
     for warning in config.warnings().iter().chain(&target::check(&command, config)?) {
         notice::warning(&config.local(), warning);
     }
@@ -113,87 +111,87 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         );
     }
     match command {
-        AnyCommand::File(command) => Ok(files::run(command, &config.local())?),
-        AnyCommand::Demo(args) => demo::run(config, args),
-        AnyCommand::Node(args) => node::run(config, args),
-        AnyCommand::Cluster(command) => cluster::run(config, command),
-        AnyCommand::Shards(args) => shards::run(config, &args),
-        AnyCommand::Ready(args) => ready::run(config, &args),
-        AnyCommand::Snapshot(command) => snapshot::run(config, command),
-        AnyCommand::Migrate(args) => migrate::run(config, args),
-        AnyCommand::Token(action) => token::run(config, action),
-        AnyCommand::Cert(args) => cert::run(config, args),
-        AnyCommand::Init(args) => init::run(config, &args),
-        AnyCommand::Info => info::run(config),
-        AnyCommand::Put(args) => write::put(config, args),
-        AnyCommand::Get(args) => get::run(config, args),
-        AnyCommand::Delete(args) => write::delete(config, args),
-        AnyCommand::Cas(args) => write::cas(config, args),
-        AnyCommand::Add(args) => add::run(config, args),
-        AnyCommand::Tx(args) => tx::run(config, args),
-        AnyCommand::Sql(args) => sql::run(config, &args),
-        AnyCommand::Import(args) => import::run(config, &args),
-        AnyCommand::Export(args) => export::run(config, &args),
-        AnyCommand::Watch(args) => watch::run(config, &args),
-        AnyCommand::List(args) => read::list(config, args),
-        AnyCommand::History(args) => history::run(config, args),
-        AnyCommand::Prove(args) => prove::prove(config, args),
-        AnyCommand::VerifyProof(args) => verify_proof::run(config, args),
-        AnyCommand::Keys => checkpoint::keys(config),
-        AnyCommand::Checkpoint => checkpoint::checkpoint(config),
-        AnyCommand::Nearest(args) => nearest::run(config, args),
-        AnyCommand::Collection(action) => documents::collection(config, action),
-        AnyCommand::Document(action) => documents::document(config, action),
-        AnyCommand::Similar(args) => search::similar(config, args),
-        AnyCommand::Drift(args) => drift::run(config, args),
-        AnyCommand::Codebook(action) => codebook::run(config, &action),
-        AnyCommand::Verify(args) => verify::verify(config, args),
-        AnyCommand::Dump(args) => verify::dump(config, args),
-        AnyCommand::Backup(args) => backup::run(config, args),
-        AnyCommand::Prune(args) => prune::run(config, &args),
-        AnyCommand::Conflicts(args) => conflicts::run(config, &args),
-        AnyCommand::Contract(action) => contract::run(config, action),
-        AnyCommand::Crdt(action) => crdt::run(config, action),
-        AnyCommand::Report(args) => report::run(config, &args),
-        AnyCommand::Data(command) => Ok(data::run(&config.local(), &command)?),
-        AnyCommand::Caps => Ok(caps::run(&config.local())?),
-        AnyCommand::Config(ConfigCommand::Show { origin }) => config_show::run(config, origin),
-        AnyCommand::Completions { shell } => completions::run(shell),
-        AnyCommand::Man { command } => man::run(&command),
+        Command::File(command) => Ok(files::run(command, &config.local())?),
+        Command::Demo(args) => demo::run(config, args),
+        Command::Node(args) => node::run(config, args),
+        Command::Cluster(command) => cluster::run(config, command),
+        Command::Shards(args) => shards::run(config, &args),
+        Command::Ready(args) => ready::run(config, &args),
+        Command::Snapshot(command) => snapshot::run(config, command),
+        Command::Migrate(args) => migrate::run(config, args),
+        Command::Token(action) => token::run(config, action),
+        Command::Cert(args) => cert::run(config, args),
+        Command::Init(args) => init::run(config, &args),
+        Command::Info => info::run(config),
+        Command::Put(args) => write::put(config, args),
+        Command::Get(args) => get::run(config, args),
+        Command::Delete(args) => write::delete(config, args),
+        Command::Cas(args) => write::cas(config, args),
+        Command::Add(args) => add::run(config, args),
+        Command::Tx(args) => tx::run(config, args),
+        Command::Sql(args) => sql::run(config, &args),
+        Command::Import(args) => import::run(config, &args),
+        Command::Export(args) => export::run(config, &args),
+        Command::Watch(args) => watch::run(config, &args),
+        Command::List(args) => read::list(config, args),
+        Command::History(args) => history::run(config, args),
+        Command::Prove(args) => prove::prove(config, args),
+        Command::VerifyProof(args) => verify_proof::run(config, args),
+        Command::Keys => checkpoint::keys(config),
+        Command::Checkpoint => checkpoint::checkpoint(config),
+        Command::Nearest(args) => nearest::run(config, args),
+        Command::Collection(action) => documents::collection(config, action),
+        Command::Document(action) => documents::document(config, action),
+        Command::Similar(args) => search::similar(config, args),
+        Command::Drift(args) => drift::run(config, args),
+        Command::Codebook(action) => codebook::run(config, &action),
+        Command::Verify(args) => verify::verify(config, args),
+        Command::Dump(args) => verify::dump(config, args),
+        Command::Backup(args) => backup::run(config, args),
+        Command::Prune(args) => prune::run(config, &args),
+        Command::Conflicts(args) => conflicts::run(config, &args),
+        Command::Contract(action) => contract::run(config, action),
+        Command::Crdt(action) => crdt::run(config, action),
+        Command::Report(args) => report::run(config, &args),
+        Command::Data(command) => Ok(data::run(&config.local(), &command)?),
+        Command::Caps => Ok(caps::run(&config.local())?),
+        Command::Config(ConfigCommand::Show { origin }) => config_show::run(config, origin),
+        Command::Completions { shell } => completions::run(shell),
+        Command::Man { command } => man::run(&command),
     }
 }
 
 /// Refuses directory-only commands on a cluster and cluster-only flags on a directory, so that a command never reads a
 /// different chain than the user meant.
-fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
+fn refuse_other_source(command: &Command, config: &Config) -> Result<(), Failure> {
     let needs_dir = match command {
-        AnyCommand::Verify(VerifyArgs { dir, .. }) | AnyCommand::Dump(DumpArgs { dir, .. }) => dir.is_none(),
-        AnyCommand::Conflicts(ConflictsArgs { file, .. }) => file.is_none(),
-        AnyCommand::Backup(_) | AnyCommand::Report(_) => true,
-        AnyCommand::Drift(DriftArgs { train, .. }) => train.is_some(),
+        Command::Verify(VerifyArgs { dir, .. }) | Command::Dump(DumpArgs { dir, .. }) => dir.is_none(),
+        Command::Conflicts(ConflictsArgs { file, .. }) => file.is_none(),
+        Command::Backup(_) | Command::Report(_) => true,
+        Command::Drift(DriftArgs { train, .. }) => train.is_some(),
         _ => false,
     };
     let is_stale = match command {
-        AnyCommand::Get(GetArgs { freshness, .. })
-        | AnyCommand::List(ListArgs { freshness, .. })
-        | AnyCommand::Export(ExportArgs { freshness, .. })
-        | AnyCommand::Contract(
+        Command::Get(GetArgs { freshness, .. })
+        | Command::List(ListArgs { freshness, .. })
+        | Command::Export(ExportArgs { freshness, .. })
+        | Command::Contract(
             ContractAction::List { freshness } | ContractAction::Check(CheckArgs { freshness, .. }),
         )
-        | AnyCommand::History(HistoryArgs { freshness, .. })
-        | AnyCommand::Nearest(NearestArgs { freshness, .. })
-        | AnyCommand::Similar(SimilarArgs { freshness, .. })
-        | AnyCommand::Drift(DriftArgs { freshness, .. }) => freshness.stale,
-        AnyCommand::Codebook(action) => action.is_stale(),
-        AnyCommand::Collection(CollectionAction::List(state)) => state.freshness.stale,
-        AnyCommand::Document(action) => action.state().is_some_and(|state| state.freshness.stale),
+        | Command::History(HistoryArgs { freshness, .. })
+        | Command::Nearest(NearestArgs { freshness, .. })
+        | Command::Similar(SimilarArgs { freshness, .. })
+        | Command::Drift(DriftArgs { freshness, .. }) => freshness.stale,
+        Command::Codebook(action) => action.is_stale(),
+        Command::Collection(CollectionAction::List(state)) => state.freshness.stale,
+        Command::Document(action) => action.state().is_some_and(|state| state.freshness.stale),
         _ => false,
     };
     let message = match config.endpoints.is_empty() {
-        false if matches!(command, AnyCommand::Demo(_)) => {
+        false if matches!(command, Command::Demo(_)) => {
             "the demo builds its own chain and does not accept --endpoint"
         }
-        false if matches!(command, AnyCommand::Init(_)) => {
+        false if matches!(command, Command::Init(_)) => {
             "init creates a chain in a directory: use --data-dir, or `tensorchain cluster init` for a cluster"
         }
         false if needs_dir => {

@@ -29,11 +29,13 @@ const STDOUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Arguments of `node`. The addresses and API settings can also come from the environment or the configuration file.
 #[derive(Debug, Args)]
-#[non_exhaustive]
-pub struct RunNodeArgs {
-    /// Its addresses, and the cluster to join.
+pub struct NodeArgs {
+    /// Where it listens.
     #[command(flatten)]
-    pub node: NodeArgs,
+    pub addresses: AddressArgs,
+    /// Join the cluster that issued this ticket: see `cluster ticket`.
+    #[arg(long, value_name = "TICKET")]
+    pub join: Option<String>,
     /// Read the join ticket from this file; or set TENSORCHAIN_JOIN.
     #[arg(long, value_name = "FILE", conflicts_with = "join")]
     pub join_file: Option<PathBuf>,
@@ -42,23 +44,6 @@ pub struct RunNodeArgs {
     pub api: ApiArgs,
     #[command(flatten)]
     relocation: RelocationArgs,
-}
-
-impl From<NodeArgs> for RunNodeArgs {
-    fn from(node: NodeArgs) -> Self {
-        Self { node, join_file: None, api: ApiArgs::default(), relocation: RelocationArgs::default() }
-    }
-}
-
-/// A node's addresses, and the cluster that it joins.
-#[derive(Debug, Args)]
-pub struct NodeArgs {
-    /// Where it listens.
-    #[command(flatten)]
-    pub addresses: AddressArgs,
-    /// Join the cluster that issued this ticket: see `cluster ticket`.
-    #[arg(long, value_name = "TICKET")]
-    pub join: Option<String>,
 }
 
 /// Where a node listens and is reached.
@@ -121,12 +106,12 @@ impl fmt::Display for Listening {
     }
 }
 
-pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
+pub(super) fn run(config: &Config, args: NodeArgs) -> Result<(), Failure> {
     if args.relocation.show_id {
         return relocation::show_id(config);
     }
 
-    let join = join::ticket(args.node.join.as_deref(), args.join_file.as_deref())?;
+    let join = join::ticket(args.join.as_deref(), args.join_file.as_deref())?;
     let security = security(&config.api)?;
 
     // Graphics drivers print to stderr while they load.
@@ -134,7 +119,7 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     let kernels = device::open(config)?;
     let measuring = device::measure_and_then(&kernels, move || drop(capture));
 
-    let node = args.node.addresses.over(&config.node);
+    let node = args.addresses.over(&config.node);
     let options = NodeOptions {
         data_dir: config.data_dir.clone(),
         listen_peer: node.listen_peer,

@@ -10,8 +10,8 @@ pub use tensor_tools::commands::data::DataCommand;
 use super::{
     AddArgs, BackupArgs, CasArgs, CertArgs, ClusterAction, CodebookAction, CollectionAction, ConflictsArgs,
     ContractAction, CrdtAction, DeleteArgs, DemoArgs, DocumentAction, DriftArgs, DumpArgs, ExportArgs,
-    FileCommand, GetArgs, HistoryArgs, ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, ProveArgs,
-    PruneArgs, PutArgs, ReadyArgs, ReportArgs, RunNodeArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs,
+    FileCommand, GetArgs, HistoryArgs, ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, NodeArgs,
+    ProveArgs, PruneArgs, PutArgs, ReadyArgs, ReportArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs,
     TokenAction, TxArgs, VerifyArgs, VerifyProofArgs, WatchArgs, add, contract, crdt, documents, sql, tx,
 };
 use crate::chain_dir::SHARDS_DIR;
@@ -58,14 +58,14 @@ pub struct Program {
     pub shard: Option<u16>,
     /// The command.
     #[command(subcommand)]
-    pub command: AnyCommand,
+    pub command: Command,
 }
 
 impl Program {
     /// Loads the settings, with the flags of this command line on top.
     pub fn config(&self) -> Result<Config, Failure> {
         let mut config = match &self.command {
-            AnyCommand::Node(args) => Config::load_with(&self.global, &self.connection, &self.gpu, &args.api),
+            Command::Node(args) => Config::load_with(&self.global, &self.connection, &self.gpu, &args.api),
             _ => Config::load_with(&self.global, &self.connection, &self.gpu, &ApiArgs::default()),
         }?;
         config.client.shard = self.shard;
@@ -80,14 +80,14 @@ impl Program {
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a program has one")]
-pub enum AnyCommand {
+pub enum Command {
     /// A command on data files.
     #[command(flatten)]
     File(FileCommand),
     /// Build and analyse an example chain of 27 years of exchange rates, with an HTML report.
     Demo(DemoArgs),
     /// Run a cluster node until SIGTERM or Ctrl-C.
-    Node(RunNodeArgs),
+    Node(NodeArgs),
     /// Show the status of a cluster, or change its membership.
     #[command(subcommand)]
     Cluster(ClusterAction),

@@ -5,7 +5,7 @@
 
 use tensor_chain::dir::holds_chain;
 
-use super::{AnyCommand, ClusterAction, CollectionAction, ContractAction, SnapshotAction};
+use super::{ClusterAction, CollectionAction, Command, ContractAction, SnapshotAction};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -21,44 +21,42 @@ enum Target {
     Neither(&'static str),
 }
 
-fn target(command: &AnyCommand) -> Target {
+fn target(command: &Command) -> Target {
     match command {
-        AnyCommand::Snapshot(SnapshotAction::Save { .. }) => {
+        Command::Snapshot(SnapshotAction::Save { .. }) => {
             Target::Cluster("to copy the chain in a directory, use `tensorchain backup`")
         }
-        AnyCommand::Cluster(_) | AnyCommand::Ready(_) | AnyCommand::Token(_) => {
+        Command::Cluster(_) | Command::Ready(_) | Command::Token(_) => {
             Target::Cluster("a directory does not say where its node listens")
         }
-        AnyCommand::Crdt(_) => Target::Cluster("only a node opens its CRDT store"),
-        AnyCommand::Node(_) => {
+        Command::Crdt(_) => Target::Cluster("only a node opens its CRDT store"),
+        Command::Node(_) => {
             Target::Directory("choose its address with --listen-http, and its cluster with --join")
         }
-        AnyCommand::Snapshot(SnapshotAction::Restore { .. }) | AnyCommand::Migrate(_) => {
+        Command::Snapshot(SnapshotAction::Restore { .. }) | Command::Migrate(_) => {
             Target::Directory("it creates a new cluster there and cannot change a running one")
         }
-        AnyCommand::Verify(args) if args.dir.is_some() => {
+        Command::Verify(args) if args.dir.is_some() => {
             Target::Neither("the directory is given as an argument")
         }
-        AnyCommand::Dump(args) if args.dir.is_some() => {
-            Target::Neither("the directory is given as an argument")
-        }
-        AnyCommand::Codebook(action) if !action.uses_chain() => {
+        Command::Dump(args) if args.dir.is_some() => Target::Neither("the directory is given as an argument"),
+        Command::Codebook(action) if !action.uses_chain() => {
             Target::Neither("training on a file uses no chain without --install")
         }
-        AnyCommand::File(_)
-        | AnyCommand::VerifyProof(_)
-        | AnyCommand::Data(_)
-        | AnyCommand::Caps
-        | AnyCommand::Cert(_)
-        | AnyCommand::Completions { .. }
-        | AnyCommand::Man { .. } => Target::Neither("this command uses no chain"),
+        Command::File(_)
+        | Command::VerifyProof(_)
+        | Command::Data(_)
+        | Command::Caps
+        | Command::Cert(_)
+        | Command::Completions { .. }
+        | Command::Man { .. } => Target::Neither("this command uses no chain"),
         _ => Target::Either,
     }
 }
 
 /// Refuses a flag if ignoring it would save or change another chain than the user meant. Otherwise returns a warning,
 /// because scripts often pass the same flags to every command.
-pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<String>, Failure> {
+pub(super) fn check(command: &Command, config: &Config) -> Result<Option<String>, Failure> {
     let (names_dir, names_cluster) = (config.is_flag("data_dir"), config.is_flag("endpoint"));
     let refuse = |message: String| Err(Failure::new(Exit::Usage, message));
     // The parser sees this only if both are on the same side of the command's name.
@@ -67,7 +65,7 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
     }
     match target(command) {
         Target::Cluster(advice)
-            if names_dir && matches!(command, AnyCommand::Snapshot(_) | AnyCommand::Crdt(_)) =>
+            if names_dir && matches!(command, Command::Snapshot(_) | Command::Crdt(_)) =>
         {
             refuse(format!(
                 "this command needs a running node: use --endpoint instead of --data-dir; {advice}"
@@ -77,7 +75,7 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
             Ok(Some(format!("ignoring --data-dir: {advice}; choose the node with --endpoint")))
         }
         // It has no default address, so without an endpoint the command itself refuses.
-        Target::Cluster(_) if matches!(command, AnyCommand::Crdt(_)) => Ok(None),
+        Target::Cluster(_) if matches!(command, Command::Crdt(_)) => Ok(None),
         Target::Cluster(_)
             if config.data_dir_given && config.endpoints.is_empty() && config.is_default("listen_http") =>
         {
@@ -94,8 +92,8 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
 }
 
 /// Refuses `--shard` where it would have no effect, or would change one shard's directory behind the cluster's back.
-pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
-    use AnyCommand as C;
+pub(super) fn check_shard(command: &Command, config: &Config) -> Result<(), Failure> {
+    use Command as C;
     let Some(shard) = config.client.shard else { return Ok(()) };
     // It always asks a node, at the default address if there is no endpoint.
     if matches!(command, C::Cluster(ClusterAction::Transfer { .. })) {

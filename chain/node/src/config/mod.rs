@@ -76,10 +76,6 @@ pub struct Config {
     warnings: Vec<String>,
 }
 
-// As released. The clock in `transactions` keeps the compiler from inferring these.
-impl std::panic::UnwindSafe for Config {}
-impl std::panic::RefUnwindSafe for Config {}
-
 /// How a node protects its API.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]

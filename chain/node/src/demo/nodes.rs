@@ -15,6 +15,7 @@ use tensor_client::blocking::Node as Client;
 use tensor_client::text::Data;
 use tensor_client::{ClientConfig, ClientError, wire};
 use tensor_datasets::EcbFx;
+use tensor_tools::demo::{content, round};
 use tensor_tools::output;
 use tensor_tools::progress::Progress;
 use tokio::runtime::Builder;
@@ -147,7 +148,7 @@ fn replay(
     let replay_s = began.elapsed().as_secs_f64();
     drop(progress);
     let mut answer = agreement(endpoints)?;
-    (answer.days, answer.replay_s) = (fx.dates().len(), super::round(replay_s, 1e3));
+    (answer.days, answer.replay_s) = (fx.dates().len(), round(replay_s, 1e3));
     Ok(answer)
 }
 
@@ -170,7 +171,7 @@ fn watch_for_signals() -> io::Result<mpsc::Receiver<()>> {
 
 /// A day's rates as writes, and its log returns as the delta.
 fn transaction(fx: &EcbFx, day: usize, threshold: f64) -> Result<wire::WriteBatch, Failure> {
-    let (operations, delta) = super::content(fx, day, threshold)?;
+    let (operations, delta) = content(fx, day, threshold)?;
     let put = |operation: tensor_chain::Operation| {
         let value = operation.written().unwrap_or_default();
         wire::WriteOperation::Put { key: operation.key().to_owned(), value: Data::of(&value) }

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
-use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::commands::SnapshotAction;
+use tensor_node::commands::program::{Command, Program};
 use tensor_node::config::Config;
 
 /// Relative to the deploy folder.
@@ -78,7 +78,7 @@ fn the_unit_runs_a_node_and_leaves_alone_what_a_restart_would_not_mend() {
     let unit = read("tensorchain.service");
     let setting = |name: &str| unit.lines().find_map(|line| line.strip_prefix(&format!("{name}="))).unwrap();
     let started = parse(&setting("ExecStart").replace("$NODE_ARGS", "--join TICKET"));
-    assert!(matches!(started.command, AnyCommand::Node(_)));
+    assert!(matches!(started.command, Command::Node(_)));
     assert_eq!(setting("Type"), "notify");
     let left_alone: Vec<u8> =
         setting("RestartPreventExitStatus").split(' ').map(|code| code.parse().unwrap()).collect();
@@ -93,8 +93,8 @@ fn the_backup_unit_saves_and_then_expires() {
     let commands = unit.lines().filter_map(|line| line.strip_prefix("ExecStart="));
     let commands: Vec<_> = commands.map(|line| parse(line).command).collect();
     let [
-        AnyCommand::Snapshot(SnapshotAction::Save { file, .. }),
-        AnyCommand::Snapshot(SnapshotAction::Expire { folder, .. }),
+        Command::Snapshot(SnapshotAction::Save { file, .. }),
+        Command::Snapshot(SnapshotAction::Expire { folder, .. }),
     ] = &commands[..]
     else {
         panic!("{commands:?}");

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, CommandFactory};
 use serde_json::Value;
-use tensor_node::cli::Program;
+use tensor_node::commands::program::Program;
 
 use crate::workdir::Workdir;
 
@@ -281,7 +281,7 @@ fn the_page_of_commands_is_current() {
 
 #[test]
 fn the_page_of_routes_is_current() {
-    let api: Value = serde_json::from_str(&tensor_node::http::document().unwrap()).unwrap();
+    let api: Value = serde_json::from_str(&tensor_server::http::document().unwrap()).unwrap();
     let mut rows = Vec::new();
     for (path, methods) in api["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {

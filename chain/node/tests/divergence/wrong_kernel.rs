@@ -11,8 +11,8 @@ use tensor_kernels::devices::{Opened, Request};
 use tensor_kernels::{
     Accelerator, ConflictInput, ConflictList, Decimal, Fallback, Kernels, Thresholds, ThresholdsBuilder,
 };
-use tensor_node::http::{HealthLimits, Token};
 use tensor_node::node::{Node, NodeOptions};
+use tensor_server::http::{HealthLimits, Token};
 
 use crate::CHECKPOINT_EVERY;
 

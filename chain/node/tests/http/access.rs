@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tensor_chain::CODEBOOK_KEY;
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
-use tensor_node::http::{HttpConfig, Security};
+use tensor_server::http::{HttpConfig, Security};
 
 use crate::raw::{Answer, connect, parse, read_all};
 use crate::solo::{Mood, peer};
@@ -87,7 +87,7 @@ fn every_route_and_method_is_closed_to_all_but_its_role() {
     let tokens = ["read", "write", "admin"].map(|role| node.create_token(role, role));
     let wrong = secret_of('0');
     // A unit test holds the document to the route table.
-    let document: Value = serde_json::from_str(&tensor_node::http::document().unwrap()).unwrap();
+    let document: Value = serde_json::from_str(&tensor_server::http::document().unwrap()).unwrap();
     let paths = document["paths"].as_object().unwrap();
     assert!(paths.len() >= 30, "{} paths", paths.len());
     let mut requests = Vec::new();

@@ -1,5 +1,4 @@
 //! Tests the client against real servers: which requests it retries, and how it reports an unknown outcome.
-#![expect(deprecated, reason = "the first release's batches call their successors, so this covers both")]
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use tensor_chain::MAX_VALUE_BYTES;
 use tensor_chain::encoding::Encode;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, Problem, Vector, WriteOperation, parse_vector};
+use tensor_client::wire::{Problem, Vector, WriteBatch, WriteOperation, parse_vector};
 use tensor_client::{Client, ClientConfig, ClientError, Consistency};
 use tensor_tests::ports::reserve_address;
 use tokio::runtime::Runtime;
@@ -48,13 +47,12 @@ fn every_question_and_every_write() {
         assert_eq!(client.list("a/", None).await.unwrap().keys, [key]);
         client.delete(key).await.unwrap();
         assert_eq!(client.get(key).await.unwrap().value, None);
-        let batch =
-            |operation| Batch { begin_height: None, reads: vec![], ops: vec![operation], embedding: None };
+        let batch = |operation| WriteBatch::new(vec![operation]);
         let value = Data::of(b"value");
-        let put = Operation::Put { key: "many".to_owned(), value: value.clone() };
-        let update = Operation::Update { key: "absent".to_owned(), value };
+        let put = WriteOperation::Put { key: "many".to_owned(), value: value.clone() };
+        let update = WriteOperation::Update { key: "absent".to_owned(), value };
         let many = vec![batch(put), batch(update)];
-        let outcomes = client.session().await.unwrap().commit_many(many).await.unwrap();
+        let outcomes = client.session().await.unwrap().commit_batches(many).await.unwrap();
         assert_eq!(outcomes[0].as_ref().map(|receipt| receipt.height), Ok(4));
         assert_eq!(outcomes[1], Err(Problem::KeyAbsent { key: "absent".to_owned() }));
         let before = client.get_with(key, Some(2), Consistency::Stale).await.unwrap();
@@ -77,9 +75,9 @@ fn the_largest_value_may_be_all_zeros() {
     let client = Client::new([node.url()]).unwrap();
     runtime().block_on(async {
         let value = Data::of(&zeros);
-        let put = Operation::Put { key: "committed".to_owned(), value };
-        let batch = Batch { begin_height: None, reads: vec![], ops: vec![put], embedding: None };
-        client.commit(&batch).await.unwrap();
+        let put = WriteOperation::Put { key: "committed".to_owned(), value };
+        let batch = WriteBatch::new(vec![put]);
+        client.commit_batch(&batch).await.unwrap();
         client.cas("swapped", None, &zeros).await.unwrap();
         let mut workspace = client.begin().await.unwrap();
         workspace.put("in a workspace", &zeros);
@@ -212,12 +210,8 @@ fn a_workspace_takes_additions_but_cannot_read_their_sums() {
 
 #[test]
 fn what_is_refused_after_an_attempt_of_unknown_outcome_stays_unknown() {
-    let put = |key: &str| Batch {
-        begin_height: None,
-        reads: vec![],
-        ops: vec![Operation::Put { key: key.to_owned(), value: Data::of(b"v") }],
-        embedding: None,
-    };
+    let put =
+        |key: &str| WriteBatch::new(vec![WriteOperation::Put { key: key.to_owned(), value: Data::of(b"v") }]);
     let node = Node::start();
     let client = Client::new([node.url()]).unwrap();
     // When another attempt has come, the answer to the first has.
@@ -237,7 +231,7 @@ fn what_is_refused_after_an_attempt_of_unknown_outcome_stays_unknown() {
         let session = client.session().await.unwrap();
         node.solo.set_mood(Mood::Forgets);
         let before = node.solo.submissions();
-        let many = session.commit_many(vec![put("l"), put("m")]);
+        let many = session.commit_batches(vec![put("l"), put("m")]);
         let (written, ()) = tokio::join!(many, forgotten_when_repeated(before + 3));
         assert_eq!(written.unwrap(), [Err(Problem::UnknownOutcome), Err(Problem::UnknownOutcome)]);
     });

@@ -1,7 +1,7 @@
 //! Training and installing a codebook, and the reports that use it.
 
 use serde_json::{Value, json};
-use tensor_node::http::HttpConfig;
+use tensor_server::http::HttpConfig;
 
 use crate::Node;
 use crate::vectors::vector;

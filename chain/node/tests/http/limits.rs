@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tensor_chain::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use tensor_node::http::HttpConfig;
+use tensor_server::http::HttpConfig;
 
 use crate::raw::{connect, parse, read_all};
 use crate::solo::Mood;
@@ -305,7 +305,7 @@ fn only_loopback_is_served() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     for address in ["0.0.0.0:0", "192.0.2.1:80", "[::]:0"] {
         let config = HttpConfig { listen: address.parse().unwrap(), ..HttpConfig::default() };
-        let refused = runtime.block_on(tensor_node::http::server::Server::bind(config)).unwrap_err();
+        let refused = runtime.block_on(tensor_server::http::server::Server::bind(config)).unwrap_err();
         assert!(refused.to_string().contains("loopback"), "{refused}");
     }
 }

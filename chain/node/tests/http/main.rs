@@ -33,8 +33,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tensor_node::http::server::Server;
-use tensor_node::http::{HttpConfig, Security, SqlConfig, Token};
+use tensor_server::http::server::Server;
+use tensor_server::http::{HttpConfig, Security, SqlConfig, Token};
 use tensor_tests::ports::reserve_address;
 use tokio::runtime::Runtime;
 use tokio::sync::watch::Sender;

@@ -8,8 +8,8 @@ use tensor_chain::{ChainId, NodeId};
 use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
 use tensor_kernels::{ByteView, KMeansCodesOptions, Kernels, Thresholds};
-use tensor_node::http::HttpConfig;
-use tensor_node::http::upstream::AdminRequest;
+use tensor_server::http::HttpConfig;
+use tensor_server::upstream::AdminRequest;
 
 use crate::moody::Moody;
 use crate::solo::{Mood, peer};

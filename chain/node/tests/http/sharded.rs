@@ -11,8 +11,8 @@ use tensor_client::wire;
 use tensor_cluster::Timing;
 use tensor_cluster::ticket::Ticket;
 use tensor_kernels::Kernels;
-use tensor_node::http::{HealthLimits, Token};
 use tensor_node::node::{Node, NodeOptions};
+use tensor_server::http::{HealthLimits, Token};
 use tensor_shards::map::shard_of;
 use tokio::runtime::Runtime;
 

@@ -15,7 +15,7 @@ use tensor_cluster::api::{
     SessionRequest, SubmitError, Write, WriteResult,
 };
 use tensor_gossip::service::Gossip;
-use tensor_node::http::upstream::{AdminRequest, TokenStore, Upstream};
+use tensor_server::upstream::{AdminRequest, TokenStore, Upstream};
 use tokio::sync::watch;
 
 use crate::token_store::MemoryTokens;

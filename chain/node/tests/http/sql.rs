@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tensor_chain::CODEBOOK_KEY;
 use tensor_client::Client;
 use tensor_client::wire::SqlRequest;
-use tensor_node::http::{HttpConfig, Security, SqlConfig, Token};
+use tensor_server::http::{HttpConfig, Security, SqlConfig, Token};
 
 use crate::command_line::run;
 use crate::raw::{Answer, connect};

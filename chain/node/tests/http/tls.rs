@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion};
 use tempfile::TempDir;
-use tensor_node::http::{HttpConfig, Security, Tls};
+use tensor_server::http::{HttpConfig, Security, Tls};
 
 use crate::command_line::run;
 use crate::raw::{Answer, connect, parse, read_all};

@@ -8,7 +8,7 @@ use futures_util::stream::{BoxStream, unfold};
 use futures_util::{FutureExt, StreamExt};
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord, TokenRefusal, Tokens};
 use tensor_cluster::TokenError;
-use tensor_node::http::upstream::TokenStore;
+use tensor_server::upstream::TokenStore;
 use tokio::sync::watch;
 
 #[derive(Debug, Default)]

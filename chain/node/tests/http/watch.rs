@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tensor_client::wire::{Problem, ProblemBody};
 use tensor_client::{AttemptError, Client, ClientConfig, ClientError};
-use tensor_node::http::HttpConfig;
+use tensor_server::http::HttpConfig;
 
 use crate::Node;
 use crate::raw::{PATIENCE, connect};

@@ -32,6 +32,7 @@ pub struct Script {
 }
 
 impl Script {
+    /// Splits `sql` into statements, which will run in `session`.
     pub fn new(session: Session, sql: &str, params: Vec<Json>) -> Self {
         let pieces = tensor_sql::split(sql).into_iter().take(MAX_STATEMENTS + 1);
         let waiting: VecDeque<_> = pieces.map(|piece| (piece.text.to_owned(), piece.offset)).collect();
@@ -108,6 +109,7 @@ impl Script {
         self.events.push_back(SqlEvent::Error(to_wire(error)));
     }
 
+    /// Ends the script, and gives its session back.
     pub fn into_session(self) -> Session {
         self.session
     }

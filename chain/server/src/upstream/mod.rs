@@ -11,12 +11,6 @@ pub mod shard_files;
 
 mod token_store;
 
-/// An earlier name of [`retention`].
-#[deprecated(note = "use `retention`")]
-pub mod pruning {
-    pub use super::retention::serve;
-}
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -19,8 +19,11 @@ const VERSION: u16 = 1;
 /// Where one shard's export is in a snapshot file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Section {
+    /// The shard.
     pub shard: ShardId,
+    /// Its first byte in the file.
     pub offset: u64,
+    /// Its length in bytes.
     pub len: u64,
 }
 
@@ -64,6 +67,7 @@ pub(crate) fn read_array<const N: usize>(file: &mut impl Read) -> io::Result<[u8
 }
 
 impl Section {
+    /// Opens `file` to read this section alone.
     pub fn open(&self, file: &Path) -> io::Result<Take<BufReader<File>>> {
         let mut file = File::open(file)?;
         file.seek(SeekFrom::Start(self.offset))?;

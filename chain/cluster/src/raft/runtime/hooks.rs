@@ -36,9 +36,6 @@ pub struct LogMark {
 pub enum Planted {
     /// A node that believes it is the leader serves reads without confirming that with a quorum.
     ReadWithoutQuorum,
-    /// Has no effect.
-    #[deprecated(note = "openraft no longer lets a restarted leader resume without an election")]
-    LeaderRestore,
 }
 
 /// The simulated parts of a replica.

@@ -254,7 +254,7 @@ impl LeaderTransfer {
                 others,
             };
             let chain = Arc::clone(self.monitor.chain.chain());
-            let nearness = move |height| chain.nearness(height).unwrap_or(UNKNOWN_NEARNESS);
+            let nearness = move |height| chain.state_similarity(height).unwrap_or(UNKNOWN_NEARNESS);
             let Ok(heir) = blocking(move || view.heir(nearness)).await else { return };
             let leads_on = reign == reign_of(&self.raft.metrics().borrow_watched());
             if let Some((heir, why)) = heir.filter(|_| leads_on) {

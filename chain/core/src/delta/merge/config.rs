@@ -4,8 +4,7 @@
 
 use tensor_kernels::{Decimal, KernelError, Thresholds, ThresholdsBuilder};
 
-/// Thresholds for conflict detection and merging; unrelated to Raft. Also named
-/// [`ConflictDetectorConfig`].
+/// Thresholds for conflict detection and merging; unrelated to Raft.
 ///
 /// They must satisfy −1 ≤ opposite < 0 < orthogonal < conflict ≤ identical ≤ 1.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -29,9 +28,6 @@ pub struct ConsensusConfig {
     /// When opposite deltas cancel, components of at most this magnitude are dropped. Default 1e-6.
     pub sparsity_threshold: f32,
 }
-
-/// Thresholds for conflict detection: an alias of [`ConsensusConfig`].
-pub type ConflictDetectorConfig = ConsensusConfig;
 
 impl Default for ConsensusConfig {
     fn default() -> Self {

@@ -37,18 +37,6 @@ impl KeyedDelta {
         Ok(Self::from_sparse(SparseVec::from_dense(dense.as_ref())?, keys, tx_id))
     }
 
-    /// An alias of [`new`](Self::new), for symmetry with [`from_sparse`](Self::from_sparse).
-    ///
-    /// # Errors
-    /// Same as [`new`](Self::new).
-    pub fn from_dense(
-        dense: impl AsRef<[f32]>,
-        keys: impl IntoIterator<Item = impl Into<String>>,
-        tx_id: u64,
-    ) -> Result<Self, KernelError> {
-        Self::new(dense, keys, tx_id)
-    }
-
     /// Creates a delta from a sparse vector.
     pub fn from_sparse(
         vector: SparseVec,

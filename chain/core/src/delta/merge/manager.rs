@@ -96,8 +96,7 @@ pub struct BatchConflict {
     pub result: ConflictResult,
 }
 
-/// Detects conflicts between deltas and merges compatible ones; unrelated to Raft. Also named
-/// [`ConflictDetector`].
+/// Detects conflicts between deltas and merges compatible ones; unrelated to Raft.
 ///
 /// ```
 /// use tensor_chain::{ConflictClass, ConsensusConfig, ConflictDetector, KeyedDelta};

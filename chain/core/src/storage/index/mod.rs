@@ -45,10 +45,6 @@ pub enum Keyspace {
     Sessions,
 }
 
-// Not an alias, through which callers could not import the variants.
-#[deprecated(note = "use `Keyspace`")]
-pub use self::Keyspace as Space;
-
 impl Keyspace {
     /// Every space, in the order of their numbers.
     const ALL: [Self; 6] = [Self::Meta, Self::State, Self::History, Self::Blocks, Self::Tree, Self::Sessions];

@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use tensor_chain::{Height, TensorChain, TensorStore};
+use tensor_client::answers;
 use tensor_client::text::hex;
 use tensor_client::wire::parse_vector;
-use tensor_node::answers;
 
 use super::{Fixture, assert_includes, sorted_keys, text};
 

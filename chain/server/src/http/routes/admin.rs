@@ -30,8 +30,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const EVACUATION_TIMEOUT: Duration = Duration::from_secs(2);
 const RESUME_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The lifetime of a ticket above which it draws this warning.
+/// The lifetime of a ticket above which it draws a warning.
 pub const LONG_TICKET_S: u64 = 7 * 24 * 3_600;
+/// The warning about a ticket that lives longer than [`LONG_TICKET_S`].
 pub const LONG_TICKET: &str =
     "this join ticket is valid for more than a week, and whoever holds it can read all data";
 
