@@ -10,7 +10,7 @@ use std::time::Duration;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{ChainError, Changeset, Height, Operation, Rejection};
 use tensor_cluster::Replica;
-use tensor_cluster::api::{Peer, ReadError, SessionRequest, SubmitError, Write, WriteError};
+use tensor_cluster::api::{Peer, ReadError, SessionRequest, SubmitError, Write};
 use tokio::time::{sleep, timeout};
 
 use crate::additions::{self, Added};
@@ -213,19 +213,13 @@ impl Client {
         let mut may_have_happened = false;
         for _ in 0..ATTEMPTS {
             let asked = write.clone();
-            let submit = |replica: Replica| async move {
-                match replica.submit_detailed(asked).await {
-                    Ok(applied) => Ok(Ok(applied.committed)),
-                    Err(WriteError::Refused(refusal)) => Ok(Err(refusal)),
-                    Err(other) => Err(SubmitError::from(other)),
-                }
-            };
+            let submit = |replica: Replica| async move { replica.submit(asked).await };
             match timeout(PATIENCE, self.outside.network.ask(self.place, "write", submit)).await {
-                Ok(Some(Ok(answer))) => {
-                    let committed = answer?;
+                Ok(Some(Ok(committed))) => {
                     self.written = self.written.max(committed.height);
                     return Ok(Outcome::Committed(committed));
                 }
+                Ok(Some(Err(SubmitError::Refused(refusal)))) => return Err(refusal),
                 Ok(Some(Err(SubmitError::NotLeader { leader }))) => self.go_to(leader.as_ref()).await,
                 // It will lead soon, or is no member at all.
                 Ok(Some(Err(SubmitError::Retry | SubmitError::Busy))) => match self.random.percent(70) {

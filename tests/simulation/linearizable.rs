@@ -26,7 +26,7 @@ pub fn check(operations: &[Operation]) -> Result<(), String> {
 fn explain(operations: &[&Operation]) -> Option<String> {
     for read in operations {
         let Outcome::Read { height, .. } = read.outcome else { continue };
-        let missed = operations.iter().find(|write| match write.outcome {
+        let missed = operations.iter().find(|write| match &write.outcome {
             Outcome::Committed(committed) => {
                 committed.height.0 > height && write.ended.is_some_and(|ended| ended < read.begun)
             }
@@ -80,7 +80,12 @@ mod tests {
     }
 
     fn put(value: &str, span: (u64, Option<u64>)) -> Operation {
-        let committed = Committed { height: Height(0), block_hash: BlockHash::default(), log_index: 0 };
+        let committed = Committed {
+            height: Height(0),
+            block_hash: BlockHash::default(),
+            log_index: 0,
+            merges: Vec::new(),
+        };
         let outcome = if span.1.is_some() { Outcome::Committed(committed) } else { Outcome::Unknown };
         operation(Action::Put(value.into()), span, outcome)
     }
@@ -134,7 +139,12 @@ mod tests {
         let mut stale = read(None, 3, 4);
         stale.outcome = Outcome::Read { value: None, height: 1 };
         let mut write = put("a", (1, Some(2)));
-        let at = Committed { height: Height(2), block_hash: BlockHash::default(), log_index: 5 };
+        let at = Committed {
+            height: Height(2),
+            block_hash: BlockHash::default(),
+            log_index: 5,
+            merges: Vec::new(),
+        };
         write.outcome = Outcome::Committed(at);
         let why = check(&[write, stale]).unwrap_err();
         assert!(why.contains("stale read") && why.contains("it missed the write"), "{why}");

@@ -11,7 +11,7 @@ use tensor_chain::addition::Merge;
 use tensor_chain::replicated::Checkpoint;
 pub use tensor_chain::replicated::{SessionRequest, Write};
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{BlockHash, Height, NodeId, Rejection, StateRoot};
+use tensor_chain::{BlockHash, Height, NodeId, StateRoot};
 
 use crate::Timing;
 use crate::histogram::Distribution;
@@ -61,15 +61,21 @@ pub struct Member {
     pub voter: bool,
 }
 
-/// Location of a committed write. It is durable on a majority of the voters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The result of a write.
+pub type WriteResult = Result<Committed, SubmitError>;
+
+/// A committed write. It is durable on a majority of the voters.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Height of the block that contains the write.
+    /// Height of the block that contains the write. If deduplication left nothing to write, that of the tip after its
+    /// batch.
     pub height: Height,
     /// That block's hash.
     pub block_hash: BlockHash,
     /// Index of the log entry that contains the write. Any read at this applied index or later sees it.
     pub log_index: u64,
+    /// What became of each addition, in order.
+    pub merges: Vec<Merge>,
 }
 
 /// Why a write did not commit. Each variant says whether the write may have been applied and whether to
@@ -100,110 +106,41 @@ pub enum SubmitError {
         /// Disk usage, in percent, at which writes are refused.
         limit_percent: u8,
     },
-    /// The write was validated and rejected. A retry does not change the result.
+    /// The write was refused and changed nothing.
     #[error(transparent)]
-    Rejected(Rejection),
+    Refused(#[from] Refusal),
     /// Unknown client id: it was never issued, or was evicted by newer sessions.
     #[error("the session has expired")]
     SessionExpired,
-    /// The sequence number is so far below the client's highest that its result is no longer cached, or
-    /// this is [`SEQUENCE_REUSED`](Self::SEQUENCE_REUSED).
-    #[error("{}", unusable_sequence(*oldest))]
+    /// The sequence number is so far below the client's highest that its result is no longer cached.
+    #[error("the sequence number is too old: results are kept only from number {oldest} on")]
     SequenceTooOld {
         /// The lowest sequence number that is still accepted.
         oldest: u64,
     },
+    /// Nothing was applied: the session has used this sequence number for a different request.
+    #[error("the session has already sent a different request with this sequence number")]
+    SequenceReused,
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
 }
 
 impl SubmitError {
-    /// Nothing was applied: the session has used this sequence number for a different request.
-    ///
-    /// No number is too old while 0 is accepted, so this value is unambiguous. A variant of its own would break
-    /// callers that match exhaustively.
-    pub const SEQUENCE_REUSED: Self = Self::SequenceTooOld { oldest: 0 };
-}
-
-fn unusable_sequence(oldest: u64) -> String {
-    match oldest {
-        0 => "the session has already sent a different request with this sequence number".to_owned(),
-        _ => format!("the sequence number is too old: results are kept only from number {oldest} on"),
-    }
-}
-
-/// The result of a write in full, from the calls whose names end in `_detailed`.
-pub type WriteResult = Result<Applied, WriteError>;
-
-/// A committed write, and what became of its additions.
-#[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub struct Applied {
-    /// Its location. If deduplication left nothing to write, that of the tip after its batch.
-    pub committed: Committed,
-    /// One for each addition, in order.
-    pub merges: Vec<Merge>,
-}
-
-impl Applied {
-    /// Joins a location and its merges.
+    /// Whether it is a verdict: one that was reached in log order, so that later writes may follow.
     #[must_use]
-    pub const fn new(committed: Committed, merges: Vec<Merge>) -> Self {
-        Self { committed, merges }
+    pub const fn is_verdict(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused(_) | Self::SessionExpired | Self::SequenceTooOld { .. } | Self::SequenceReused
+        )
     }
 }
 
-impl From<Committed> for Applied {
-    fn from(committed: Committed) -> Self {
-        Self::new(committed, Vec::new())
-    }
-}
-
-/// Why a write did not commit, with refusals in full. It converts from and into [`SubmitError`].
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
-#[non_exhaustive]
-pub enum WriteError {
-    /// The write was refused and changed nothing.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// Any other failure; never [`SubmitError::Rejected`].
-    #[error(transparent)]
-    Submit(SubmitError),
-}
-
-impl WriteError {
-    /// The error, unless it is a verdict: one that was reached in log order, so that later writes may follow.
-    #[must_use]
-    pub const fn undecided(&self) -> Option<&SubmitError> {
-        match self {
-            Self::Refused(_)
-            | Self::Submit(SubmitError::SequenceTooOld { .. } | SubmitError::SessionExpired) => None,
-            Self::Submit(error) => Some(error),
-        }
-    }
-}
-
-impl From<SubmitError> for WriteError {
-    fn from(error: SubmitError) -> Self {
-        match error {
-            SubmitError::Rejected(rejection) => Self::Refused(rejection.into()),
-            error => Self::Submit(error),
-        }
-    }
-}
-
-impl From<WriteError> for SubmitError {
-    fn from(error: WriteError) -> Self {
-        match error {
-            WriteError::Refused(refusal) => Self::Rejected(refusal.to_rejection()),
-            WriteError::Submit(error) => error,
-        }
-    }
-}
-
-pub(crate) fn without_details(result: WriteResult) -> Result<Committed, SubmitError> {
-    Ok(result?.committed)
+/// The error of a write that has no [verdict](SubmitError::is_verdict).
+#[must_use]
+pub fn undecided(result: &WriteResult) -> Option<&SubmitError> {
+    result.as_ref().err().filter(|error| !error.is_verdict())
 }
 
 /// Why a linearizable read failed.
@@ -319,7 +256,26 @@ pub enum AdminError {
         /// The cause.
         reason: String,
     },
-    /// A join ticket could not be issued, or the node is too old for the cluster version.
+    /// A file that an earlier start or attempt has left could not be removed.
+    #[error("cannot initialize the cluster: {reason}")]
+    InitFailed {
+        /// The cause.
+        reason: String,
+    },
+    /// The node's program does not support the cluster version.
+    #[error(
+        "cannot add a node: node {node} supports only cluster version {supported}, and this cluster has version \
+         {cluster}: upgrade the node"
+    )]
+    NodeTooOld {
+        /// The node.
+        node: NodeId,
+        /// The highest cluster version that it supports.
+        supported: u32,
+        /// The cluster version.
+        cluster: u32,
+    },
+    /// A join ticket could not be issued.
     #[error("cannot add a node: {reason}")]
     TicketFailed {
         /// The cause.

@@ -23,7 +23,7 @@
 //!
 //! let put = Operation::Put { key: "key".to_owned(), data: b"value".to_vec() };
 //! let write = Write { changeset: Changeset::single(put)?, session: None };
-//! let committed = replica.submit_detailed(write).await?.committed;
+//! let committed = replica.submit(write).await?;
 //! assert!(replica.read_barrier().await? >= committed.log_index);
 //! assert_eq!(replica.chain().get("key")?, Some(b"value".to_vec()));
 //! replica.shutdown().await?;
@@ -45,7 +45,6 @@ pub mod multiplexer;
 pub mod ticket;
 pub mod transport;
 
-mod compat;
 mod fuzz;
 mod raft;
 

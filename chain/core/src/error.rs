@@ -1,14 +1,15 @@
 //! The errors returned by a chain and its transactions.
 
+use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
-use std::{fmt, io};
 
 use tensor_kernels::KernelError;
 
 use crate::codebook::CodebookError;
 use crate::codebook::validator::RejectionReason;
 use crate::delta::embedding::EmbeddingError;
+use crate::model::addition::Fault;
 use crate::model::block_check::BlockFault;
 use crate::model::changeset::ChangesetError;
 use crate::model::operation::MAX_BLOCK_TRANSACTIONS;
@@ -70,8 +71,11 @@ pub enum ChainError {
     CodebookError(#[from] CodebookError),
     /// Data could not be read or written. After a failed commit, its outcome is unknown and further writes are refused
     /// until the chain is reopened. After a full disk they succeed again once there is room.
-    #[error("{}", .0.history().map_or_else(|| format!("storage: {}", .0), |missing| missing.to_string()))]
+    #[error("storage: {0}")]
     StorageError(Arc<StoreError>),
+    /// The chain does not hold that part of its history.
+    #[error(transparent)]
+    MissingHistory(#[from] MissingHistory),
     /// `max_txs_per_block` is out of range.
     #[error("max_txs_per_block is {got}: expected 1 to {MAX_BLOCK_TRANSACTIONS}")]
     BlockLimit {
@@ -95,10 +99,9 @@ pub enum ChainError {
 }
 
 impl ChainError {
-    /// A file or folder that is sound, but not fit for what was asked.
-    pub(crate) fn refusal(path: &Path, why: &str) -> Self {
-        LogError::Io { file: path.to_owned(), source: io::Error::new(io::ErrorKind::InvalidInput, why) }
-            .into()
+    /// See [`StoreError::Unfit`].
+    pub(crate) fn unfit(path: &Path, reason: &'static str) -> Self {
+        StoreError::Unfit { path: path.to_owned(), reason }.into()
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {
@@ -107,12 +110,12 @@ impl ChainError {
 
     /// The cause, if a read failed because the chain does not hold that part of its history.
     #[must_use]
-    pub fn history(&self) -> Option<MissingHistory> {
-        if let Self::StorageError(error) = self { error.history() } else { None }
+    pub const fn history(&self) -> Option<MissingHistory> {
+        if let Self::MissingHistory(missing) = self { Some(*missing) } else { None }
     }
 }
 
-/// Why a commit failed, with refusals in full. It converts into the nearest [`ChainError`].
+/// Why a commit failed: it tells a verdict from any other failure. It converts into a [`ChainError`].
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommitError {
@@ -133,7 +136,7 @@ impl From<ChangesetError> for CommitError {
 impl From<CommitError> for ChainError {
     fn from(error: CommitError) -> Self {
         match error {
-            CommitError::Refused(refusal) => refusal.to_rejection().into(),
+            CommitError::Refused(refusal) => refusal.into(),
             CommitError::Failed(error) => error,
         }
     }
@@ -165,6 +168,9 @@ pub enum TransactionFailure {
     /// The changeset was rejected for a reason other than a conflict.
     #[error(transparent)]
     Rejected(Rejection),
+    /// The changeset was refused for a reason that is no [`Rejection`], such as a broken rule of the contract.
+    #[error(transparent)]
+    Refused(Refusal),
     /// The chain has reached the maximum height.
     #[error("the chain has reached the maximum height")]
     HeightExhausted,
@@ -175,7 +181,10 @@ pub enum TransactionFailure {
 
 impl From<StoreError> for ChainError {
     fn from(error: StoreError) -> Self {
-        Self::StorageError(Arc::new(error))
+        match error {
+            StoreError::MissingHistory(missing) => Self::MissingHistory(missing),
+            error => Self::StorageError(Arc::new(error)),
+        }
     }
 }
 
@@ -218,6 +227,19 @@ impl From<Rejection> for ChainError {
         match rejection {
             Rejection::Conflict { cause, with } => Self::ConflictDetected { cause, with },
             other => Self::TransactionFailed(TransactionFailure::Rejected(other)),
+        }
+    }
+}
+
+impl From<Refusal> for ChainError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Rejected(rejection) => rejection.into(),
+            // A caller retries this like any other conflict.
+            Refusal::Addition(Fault::Conflict { with, similarity, .. }) => {
+                Self::ConflictDetected { cause: ConflictCause::Delta { similarity }, with }
+            }
+            other => TransactionFailure::Refused(other).into(),
         }
     }
 }

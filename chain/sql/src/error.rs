@@ -5,8 +5,8 @@ use std::fmt;
 use tensor_chain::log::LogError;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
-    ChainError, ChangesetError, CommitError, ConflictCause, Parameters, Rejection, StoreError, TensorChain,
-    TransactionFailure, VectorError,
+    ChainError, ChangesetError, CommitError, ConflictCause, MissingHistory, Parameters, Rejection,
+    StoreError, TensorChain, TransactionFailure, VectorError,
 };
 
 /// The result of anything in this crate.
@@ -192,14 +192,13 @@ impl From<ChainError> for Error {
             ChainError::TransactionFailed(TransactionFailure::Rejected(rejection)) => {
                 return Refusal::from(rejection).into();
             }
+            ChainError::TransactionFailed(TransactionFailure::Refused(refusal)) => return refusal.into(),
             ChainError::TransactionFailed(
                 TransactionFailure::Changeset(_) | TransactionFailure::TooManyOperations { .. },
             ) => SqlState::PROGRAM_LIMIT_EXCEEDED,
             ChainError::BlockNotFound(_) => SqlState::INVALID_PARAMETER_VALUE,
-            _ if let Some(missing) = error.history() => match missing {
-                tensor_chain::MissingHistory::Pruned { .. } => SqlState::INVALID_PARAMETER_VALUE,
-                _ => SqlState::CANNOT_CONNECT_NOW,
-            },
+            ChainError::MissingHistory(MissingHistory::Pruned { .. }) => SqlState::INVALID_PARAMETER_VALUE,
+            ChainError::MissingHistory(_) => SqlState::CANNOT_CONNECT_NOW,
             ChainError::InvalidEmbedding(_) => SqlState::DATA_EXCEPTION,
             ChainError::InvalidTransition { .. } => SqlState::CHECK_VIOLATION,
             ChainError::Replicated => SqlState::READ_ONLY_SQL_TRANSACTION,

@@ -152,7 +152,6 @@ impl From<CommitError> for Failure {
             CommitError::Refused(Refusal::Rejected(_)) | CommitError::Failed(_) => {
                 ChainError::from(error).into()
             }
-            // The nearest `ChainError` would lose the rule and the margin.
             error => Self::new(Exit::Failed, error),
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tensor_chain::addition::Step;
 use tensor_chain::verdict::Refusal;
-use tensor_cluster::api::{SessionRequest, WriteError};
+use tensor_cluster::api::{SessionRequest, SubmitError};
 use tensor_cluster::forward::Caller;
 use tensor_shards::cut::Cut;
 use tensor_shards::driver::{CommitError, Transaction};
@@ -150,15 +150,14 @@ impl Client {
             let transaction = transaction.clone();
             let commit = move |node: Node| async move {
                 match node.driver.commit(Caller::Trusted, transaction).await {
-                    Err(CommitError::Write(
-                        WriteError::Submit(_) | WriteError::Refused(Refusal::Locked { .. }),
-                    )) => None,
+                    Err(CommitError::Write(SubmitError::Refused(Refusal::Locked { .. }))) => None,
+                    Err(CommitError::Write(error)) if !matches!(error, SubmitError::Refused(_)) => None,
                     result => Some(result),
                 }
             };
             match self.ask("commit", commit).await {
                 Some(Ok(_)) => return Outcome::Committed(self.network.now()),
-                Some(Err(CommitError::Write(WriteError::Refused(refusal)))) => {
+                Some(Err(CommitError::Write(SubmitError::Refused(refusal)))) => {
                     return Outcome::Refused(refusal);
                 }
                 Some(Err(error)) => return Outcome::Unexpected(error),

@@ -2,7 +2,9 @@
 
 use tensor_chain::audit::AuditError;
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{ChainError, CommitError, MissingHistory, Rejection, VectorError, addition, codebooks};
+use tensor_chain::{
+    ChainError, CommitError, MissingHistory, Rejection, TransactionFailure, VectorError, addition, codebooks,
+};
 
 use crate::answers::QueryError;
 use crate::error::{ClientError, with_cause};
@@ -101,7 +103,10 @@ impl LedgerError {
     pub fn refused(&self) -> Option<Refused> {
         match self {
             Self::Cluster { cause, .. } => cause.clone(),
-            Self::Commit(CommitError::Refused(refusal)) => Refused::from_refusal(refusal),
+            Self::Commit(CommitError::Refused(refusal))
+            | Self::Chain(ChainError::TransactionFailed(TransactionFailure::Refused(refusal))) => {
+                Refused::from_refusal(refusal)
+            }
             Self::Vector(VectorError::Collection(fault)) => Refused::from_refusal(&fault.clone().into()),
             Self::NotAVector => Some(Refused::NotAVector),
             Self::Codebook(codebooks::Error::NoCodebook) => Some(Refused::NoCodebook),
@@ -176,10 +181,11 @@ fn of_chain(error: &ChainError) -> Kind {
     use ChainError as C;
     match error {
         C::ConflictDetected { .. } => Kind::Conflict,
-        C::TransactionFailed(_) | C::InvalidEmbedding(_) | C::BlockNotFound(_) | C::Kernel(_) => {
-            Kind::Invalid
-        }
-        _ if error.history().is_some() => Kind::Invalid,
+        C::TransactionFailed(_)
+        | C::InvalidEmbedding(_)
+        | C::BlockNotFound(_)
+        | C::MissingHistory(_)
+        | C::Kernel(_) => Kind::Invalid,
         C::StorageError(_) => Kind::Storage,
         C::Replicated => Kind::Denied,
         _ => Kind::Other,

@@ -87,7 +87,7 @@ impl Ledger {
     #[doc(hidden)]
     pub fn commit_all(&self, changesets: &[Changeset], token: Option<&str>) -> Result<Vec<Result<TxCommit>>> {
         if let Some(chain) = self.chain() {
-            let outcomes = chain.commit_changesets_detailed(changesets)?.into_iter();
+            let outcomes = chain.commit_changesets(changesets)?.into_iter();
             return Ok(outcomes.map(|outcome| Ok(TxCommit::new(answers::commit(outcome?), None))).collect());
         }
         let session = self.session.as_ref().ok_or(wire::Problem::SessionExpired)?;

@@ -11,7 +11,7 @@ use tensor_chain::verdict::Refusal;
 use tensor_chain::{BlockHash, CodebookFault, ConflictCause, Height, Rejection};
 
 use super::Caller;
-use crate::api::{Applied, Committed, SubmitError, Write, WriteError, WriteResult};
+use crate::api::{Committed, SubmitError, Write, WriteResult};
 
 const VERSION: u8 = 1;
 
@@ -95,7 +95,7 @@ pub(super) fn encode_responses(mut responses: Vec<Response>) -> Bytes {
     for response in &mut responses {
         let Response::Writes(outcomes) = response else { continue };
         for outcome in outcomes {
-            let Err(WriteError::Refused(Refusal::Rejected(rejection))) = outcome else { continue };
+            let Err(SubmitError::Refused(Refusal::Rejected(rejection))) = outcome else { continue };
             let Rejection::ValueDiffers { key, found: Some(found), .. } = rejection else { continue };
             match room.checked_sub(found.len()) {
                 Some(left) => room = left,
@@ -211,7 +211,7 @@ const REFUSED: u8 = 3;
 
 fn encode_outcome(outcome: &WriteResult, writer: &mut Writer) {
     match outcome {
-        Ok(Applied { committed: Committed { height, block_hash, log_index }, merges }) => {
+        Ok(Committed { height, block_hash, log_index, merges }) => {
             writer.u8(if merges.is_empty() { COMMITTED } else { MERGED });
             height.encode(writer);
             block_hash.encode(writer);
@@ -220,32 +220,26 @@ fn encode_outcome(outcome: &WriteResult, writer: &mut Writer) {
                 encode_list(merges, writer, Merge::encode);
             }
         }
-        // Only an older member forwards what the cluster does not support, and it cannot decode that refusal.
-        Err(
-            error @ (WriteError::Submit(_)
-            | WriteError::Refused(
-                Refusal::Rejected(_) | Refusal::ClusterTooOld { .. } | Refusal::ImportKey { .. },
-            )),
-        ) => {
-            writer.u8(FAILED);
-            encode_error(&error.clone().into(), writer);
-        }
-        Err(WriteError::Refused(refusal)) => {
+        Err(SubmitError::Refused(refusal)) if !matches!(refusal, Refusal::Rejected(_)) => {
             writer.u8(REFUSED);
             refusal.encode(writer);
+        }
+        Err(error) => {
+            writer.u8(FAILED);
+            encode_error(error, writer);
         }
     }
 }
 
 fn decode_outcome(reader: &mut Reader<'_>) -> Result<WriteResult, DecodeError> {
     Ok(match reader.u8()? {
-        FAILED => Err(decode_error(reader)?.into()),
+        FAILED => Err(decode_error(reader)?),
         REFUSED => Err(Refusal::decode(reader)?.into()),
         tag @ (COMMITTED | MERGED) => {
             let (height, block_hash) = (Height::decode(reader)?, BlockHash::decode(reader)?);
-            let committed = Committed { height, block_hash, log_index: reader.varint()? };
+            let log_index = reader.varint()?;
             let merges = if tag == MERGED { decode_list(reader, Merge::decode)? } else { Vec::new() };
-            Ok(Applied { committed, merges })
+            Ok(Committed { height, block_hash, log_index, merges })
         }
         got => return Err(DecodeError::UnknownTag { what: "forwarded outcome", got }),
     })
@@ -279,7 +273,11 @@ fn encode_error(error: &SubmitError, writer: &mut Writer) {
             writer.u8(SEQUENCE_TOO_OLD);
             writer.varint(*oldest);
         }
-        SubmitError::Rejected(rejection) => encode_rejection(rejection, writer),
+        // No number is too old while 0 is accepted, so this is unambiguous.
+        SubmitError::SequenceReused => encode_error(&SubmitError::SequenceTooOld { oldest: 0 }, writer),
+        SubmitError::Refused(Refusal::Rejected(rejection)) => encode_rejection(rejection, writer),
+        // Only a write is refused for another reason, and `encode_outcome` sends that.
+        SubmitError::Refused(_) => encode_rejection(&Rejection::DetailsForgotten, writer),
     }
 }
 
@@ -322,8 +320,11 @@ fn decode_error(reader: &mut Reader<'_>) -> Result<SubmitError, DecodeError> {
         BUSY => SubmitError::Busy,
         DISK_FULL => SubmitError::DiskFull { used_percent: reader.u8()?, limit_percent: reader.u8()? },
         SESSION_EXPIRED => SubmitError::SessionExpired,
-        SEQUENCE_TOO_OLD => SubmitError::SequenceTooOld { oldest: reader.varint()? },
-        tag => SubmitError::Rejected(decode_rejection(tag, reader)?),
+        SEQUENCE_TOO_OLD => match reader.varint()? {
+            0 => SubmitError::SequenceReused,
+            oldest => SubmitError::SequenceTooOld { oldest },
+        },
+        tag => SubmitError::Refused(decode_rejection(tag, reader)?.into()),
     })
 }
 
@@ -376,11 +377,15 @@ mod tests {
             SubmitError::DiskFull { used_percent: 96, limit_percent: 95 },
             SubmitError::SessionExpired,
             SubmitError::SequenceTooOld { oldest: 9 },
+            SubmitError::SequenceReused,
+            SubmitError::Refused(Refusal::Locked { key: Some(key()) }),
         ];
-        let committed = Committed { height: Height(1), block_hash: BlockHash([2; 32]), log_index: 3 };
-        let errors = errors.into_iter().chain(rejections.map(SubmitError::Rejected));
+        let committed =
+            Committed { height: Height(1), block_hash: BlockHash([2; 32]), log_index: 3, merges: Vec::new() };
+        let errors =
+            errors.into_iter().chain(rejections.map(|rejection| SubmitError::Refused(rejection.into())));
         let responses = vec![
-            Response::Writes(errors.map(|error| Err(error.into())).chain([Ok(committed.into())]).collect()),
+            Response::Writes(errors.map(Err).chain([Ok(committed)]).collect()),
             Response::Session(Ok(u64::MAX)),
             Response::Session(Err(SubmitError::Busy)),
             Response::Step(Ok(StepOutcome::Blocked { holders: vec![TxId([4; 16])] })),
@@ -393,9 +398,10 @@ mod tests {
     #[test]
     fn the_format_is_stable_and_a_cut_or_later_frame_is_refused() {
         assert_eq!(encode_frame(&[Request::Session(Caller::Anonymous)])[..], [1, 1, 1, 1]);
+        assert_eq!(encode_frame(&[Response::Writes(vec![Err(SubmitError::Busy)])])[..], [1, 1, 0, 1, 0, 2]);
         assert_eq!(
-            encode_frame(&[Response::Writes(vec![Err(SubmitError::Busy.into())])])[..],
-            [1, 1, 0, 1, 0, 2]
+            encode_frame(&[Response::Writes(vec![Err(SubmitError::SequenceReused)])])[..],
+            [1, 1, 0, 1, 0, 5, 0]
         );
         let changeset = Changeset::single(Operation::Delete { key: "k".to_owned() }).unwrap();
         let write = Write { changeset, session: Some(SessionRequest { client: 1, sequence: 2 }) };
@@ -416,7 +422,7 @@ mod tests {
         let differs =
             Rejection::ValueDiffers { key: key(), expected: None, found: Some(vec![0; MAX_ECHOED_BYTES]) };
         let count = 2 * MAX_FRAME_BYTES / MAX_ECHOED_BYTES;
-        let failed = |rejection| -> WriteResult { Err(SubmitError::Rejected(rejection).into()) };
+        let failed = |rejection| -> WriteResult { Err(Refusal::Rejected(rejection).into()) };
         let frame = encode_responses(vec![Response::Writes(vec![failed(differs.clone()); count])]);
         assert!(frame.len() < MAX_FRAME_BYTES);
         let responses: Vec<Response> = decode_frame(&frame).unwrap();

@@ -30,7 +30,7 @@ use self::messages::{FULL_FRAME_BYTES, Request, Response, cost};
 pub use self::remote::Remote;
 use self::service::Service;
 use crate::Replica;
-use crate::api::{Peer, SubmitError, Write, WriteError, WriteResult};
+use crate::api::{Peer, SubmitError, Write, WriteResult, undecided};
 use crate::multiplexer::ServiceId;
 
 /// How long a request waits for a leader. It covers an election with the default timing, and is well below a
@@ -153,33 +153,29 @@ impl Forwarder {
         &self.0.replica
     }
 
-    /// Like [`Replica::submit_detailed`], on any member. On `Ok` the write is durable on a majority and applied on
+    /// Like [`Replica::submit`], on any member. On `Ok` the write is durable on a majority and applied on
     /// the leader. Call [`Replica::read_barrier`] before reading it on this node.
     ///
     /// # Errors
     /// [`NotLeader`](SubmitError::NotLeader) without a leader if none took the write within [`LEADER_WAIT`].
     /// It names the leader only if that node does not accept forwarded writes.
-    pub async fn submit_detailed(&self, write: Write) -> WriteResult {
-        self.submit_many_detailed(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown.into()))
+    pub async fn submit(&self, write: Write) -> WriteResult {
+        self.submit_many(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown))
     }
 
-    /// Like [`Replica::submit_many_detailed`], on any member.
-    pub async fn submit_many_detailed(&self, writes: Vec<Write>) -> Vec<WriteResult> {
+    /// Like [`Replica::submit_many`], on any member.
+    pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<WriteResult> {
         let count = writes.len();
-        let outcomes = self.submit_for_detailed(Caller::Trusted, writes).await;
-        outcomes.unwrap_or_else(|Denied| vec![Err(SubmitError::Retry.into()); count])
+        let outcomes = self.submit_for(Caller::Trusted, writes).await;
+        outcomes.unwrap_or_else(|Denied| vec![Err(SubmitError::Retry); count])
     }
 
-    /// Like [`submit_many_detailed`](Self::submit_many_detailed), if the leader accepts the caller. If its token is
+    /// Like [`submit_many`](Self::submit_many), if the leader accepts the caller. If its token is
     /// revoked after some of the writes were applied, the others fail with [`Retry`](SubmitError::Retry).
     ///
     /// # Errors
     /// The leader does not accept the caller.
-    pub async fn submit_for_detailed(
-        &self,
-        caller: Caller,
-        writes: Vec<Write>,
-    ) -> Result<Vec<WriteResult>, Denied> {
+    pub async fn submit_for(&self, caller: Caller, writes: Vec<Write>) -> Result<Vec<WriteResult>, Denied> {
         let mut attempts = Attempts::of(writes.iter().map(cost).sum());
         let mut outcomes: Vec<WriteResult> = Vec::with_capacity(writes.len());
         while outcomes.len() < writes.len() {
@@ -187,7 +183,7 @@ impl Forwarder {
                 Ok(results) => results,
                 Err(Denied) if outcomes.is_empty() => return Err(Denied),
                 Err(Denied) => {
-                    outcomes.resize(writes.len(), Err(SubmitError::Retry.into()));
+                    outcomes.resize(writes.len(), Err(SubmitError::Retry));
                     break;
                 }
             };
@@ -197,7 +193,7 @@ impl Forwarder {
             outcomes.append(&mut results);
             let Some(error) = failed.first().and_then(undecided) else { continue };
             if let Err(error) = self.pause_for_retry(error.clone(), &mut attempts).await {
-                outcomes.resize(writes.len(), Err(error.into()));
+                outcomes.resize(writes.len(), Err(error));
             }
         }
         Ok(outcomes)
@@ -206,7 +202,7 @@ impl Forwarder {
     /// Like [`Replica::open_session`], on any member.
     ///
     /// # Errors
-    /// As [`submit_detailed`](Self::submit_detailed).
+    /// As [`submit`](Self::submit).
     pub async fn open_session(&self) -> Result<u64, SubmitError> {
         self.open_session_for(Caller::Trusted).await.unwrap_or(Err(SubmitError::Retry))
     }
@@ -296,7 +292,7 @@ impl Forwarder {
         // An older leader would not refuse what it does not support, so that is never sent.
         let version = match self.0.replica.version_for(writes).await {
             Ok(version) => version,
-            Err(error) => return Ok(vec![Err(without_leader(error).into())]),
+            Err(error) => return Ok(vec![Err(without_leader(error))]),
         };
         let supported = |write: &Write| check_proposal(&write.changeset, version);
         let refusals = writes.iter().map_while(|write| supported(write).err());
@@ -315,15 +311,11 @@ impl Forwarder {
         let count = part.len();
         match self.send(route, Request::Writes(caller, part), attempts).await {
             Ok(Response::Writes(results)) if results.len() == count => {
-                let own_error = |error| match error {
-                    WriteError::Submit(error) => without_leader(error).into(),
-                    refused @ WriteError::Refused(_) => refused,
-                };
-                Ok(results.into_iter().map(|result| result.map_err(own_error)).collect())
+                Ok(results.into_iter().map(|result| result.map_err(without_leader)).collect())
             }
             Ok(Response::Denied) => Err(Denied),
-            Ok(_) => Ok(vec![Err(SubmitError::Unknown.into())]),
-            Err(error) => Ok(vec![Err(error.into())]),
+            Ok(_) => Ok(vec![Err(SubmitError::Unknown)]),
+            Err(error) => Ok(vec![Err(error)]),
         }
     }
 
@@ -372,11 +364,6 @@ impl Forwarder {
         attempts.room(&self.0.room)?;
         if self.wait_for_leader(attempts.began).await { Ok(()) } else { Err(NO_LEADER) }
     }
-}
-
-/// The error of a write that was not decided in log order.
-fn undecided(result: &WriteResult) -> Option<&SubmitError> {
-    result.as_ref().err()?.undecided()
 }
 
 /// A leader that was replaced names its successor. The forwarder goes there itself.

@@ -52,7 +52,7 @@ impl Remote {
         let count = part.len();
         match self.send(Request::Writes(Caller::Trusted, part)).await {
             Ok(Response::Writes(results)) if results.len() == count => results,
-            other => vec![Err(other.err().unwrap_or(SubmitError::Unknown).into()); count],
+            other => vec![Err(other.err().unwrap_or(SubmitError::Unknown)); count],
         }
     }
 

@@ -38,13 +38,11 @@ impl PeerService for Service {
 pub(super) async fn serve(replica: &Replica, request: Request) -> Response {
     let (Request::Writes(caller, _) | Request::Session(caller) | Request::Step(caller, _)) = request;
     match (caller.check(replica).await, request) {
-        (Ok(true), Request::Writes(_, writes)) => {
-            Response::Writes(replica.submit_many_detailed(writes).await)
-        }
+        (Ok(true), Request::Writes(_, writes)) => Response::Writes(replica.submit_many(writes).await),
         (Ok(true), Request::Session(_)) => Response::Session(replica.open_session().await),
         (Ok(true), Request::Step(_, step)) => Response::Step(Box::pin(replica.propose(*step)).await),
         (Ok(false), _) => Response::Denied,
-        (Err(error), Request::Writes(_, writes)) => Response::Writes(vec![Err(error.into()); writes.len()]),
+        (Err(error), Request::Writes(_, writes)) => Response::Writes(vec![Err(error); writes.len()]),
         (Err(error), Request::Session(_)) => Response::Session(Err(error)),
         (Err(error), Request::Step(..)) => Response::Step(Err(error)),
     }

@@ -21,12 +21,12 @@ use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftErr
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tensor_chain::Changeset;
-use tensor_chain::replicated::{DetailedOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, WriteOutcome};
+use tensor_chain::replicated::{EntryOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, WriteOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::api::{Applied, Committed, Peer, SubmitError, Write, WriteResult};
+use crate::api::{Committed, Peer, SubmitError, Write, WriteResult, undecided};
 use crate::raft::command::Command;
 use crate::raft::linger::Linger;
 use crate::raft::state_machine::StateMachine;
@@ -130,8 +130,8 @@ impl Caller {
 
     /// A write that fails without a verdict fails the rest of its request.
     fn note(&self, outcome: &WriteResult) {
-        if let (Some(request), Err(error)) = (&self.request, outcome)
-            && let Some(error) = error.undecided()
+        if let Some(request) = &self.request
+            && let Some(error) = undecided(outcome)
         {
             let _ = request.broken.set(error.clone()); // the first says why
         }
@@ -230,8 +230,8 @@ impl QueueEnd {
     fn turn_away(&self, waiting: &mut Vec<Waiting>, error: &SubmitError) {
         self.waiting.fetch_sub(waiting.len(), Ordering::Relaxed);
         for Waiting { caller, .. } in waiting.drain(..) {
-            caller.note(&Err(error.clone().into()));
-            caller.tell(Err(error.clone().into()));
+            caller.note(&Err(error.clone()));
+            caller.tell(Err(error.clone()));
         }
     }
 
@@ -242,7 +242,7 @@ impl QueueEnd {
         self.waiting.fetch_sub(broken.len(), Ordering::Relaxed);
         for Waiting { caller, .. } in broken {
             let error = caller.broken().cloned().unwrap_or(SubmitError::Retry);
-            caller.tell(Err(error.into()));
+            caller.tell(Err(error));
         }
     }
 
@@ -370,7 +370,7 @@ pub(super) async fn run(
         };
         drop(stamps);
         if let Some(error) = refused {
-            callers.into_iter().for_each(|caller| caller.end(Err(error.clone().into())));
+            callers.into_iter().for_each(|caller| caller.end(Err(error.clone())));
             continue;
         }
         in_flight.writes += callers.len();
@@ -379,9 +379,9 @@ pub(super) async fn run(
             let writes = callers.len();
             let mut outcomes = outcomes(result.await.ok(), writes).into_iter();
             // End every write: one that stayed in flight would block the rest of its request forever.
-            callers.into_iter().for_each(|caller| {
-                caller.end(outcomes.next().unwrap_or_else(|| Err(SubmitError::Unknown.into())))
-            });
+            callers
+                .into_iter()
+                .for_each(|caller| caller.end(outcomes.next().unwrap_or_else(|| Err(SubmitError::Unknown))));
             (writes, proposed.elapsed())
         });
     }
@@ -411,27 +411,26 @@ fn other_leader(raft: &Raft<TypeConfig, StateMachine>) -> Option<Peer> {
 
 /// The result for each write of an entry.
 fn outcomes(result: Option<ClientWriteResult<TypeConfig>>, count: usize) -> Vec<WriteResult> {
-    let error = match result.map(|result| result.map(|response| response.data.writes)) {
-        Some(Ok(Some(outcomes))) => return outcomes.into_iter().map(outcome).collect(),
+    let error = match result.map(|result| result.map(|response| response.data.outcome)) {
+        Some(Ok(Some(EntryOutcome::Writes(outcomes)))) => return outcomes.into_iter().map(outcome).collect(),
         Some(Err(error)) => submit_error(error),
         // The node stopped with the entry in progress.
-        Some(Ok(None)) | None => SubmitError::Unknown,
+        Some(Ok(_)) | None => SubmitError::Unknown,
     };
-    vec![Err(error.into()); count]
+    vec![Err(error); count]
 }
 
-fn outcome(DetailedOutcome { outcome, merges, refusal, .. }: DetailedOutcome) -> WriteResult {
+fn outcome(outcome: WriteOutcome) -> WriteResult {
     Err(match outcome {
-        WriteOutcome::Committed { receipt, log_index } => {
-            let committed = Committed { height: receipt.height, block_hash: receipt.hash, log_index };
-            return Ok(Applied { committed, merges });
+        WriteOutcome::Committed { receipt, log_index, merges } => {
+            return Ok(Committed { height: receipt.height, block_hash: receipt.hash, log_index, merges });
         }
-        WriteOutcome::Rejected(rejection) => refusal.unwrap_or_else(|| rejection.into()).into(),
-        WriteOutcome::SessionExpired => SubmitError::SessionExpired.into(),
-        // Also turns one `SEQUENCE_REUSED` into the other.
-        WriteOutcome::SequenceTooOld { oldest } => SubmitError::SequenceTooOld { oldest }.into(),
+        WriteOutcome::Refused(refusal) => SubmitError::Refused(refusal),
+        WriteOutcome::SessionExpired => SubmitError::SessionExpired,
+        WriteOutcome::SequenceTooOld { oldest } => SubmitError::SequenceTooOld { oldest },
+        WriteOutcome::SequenceReused => SubmitError::SequenceReused,
         // A new leader whose clock is behind stamped it before it had applied everything: nothing was changed.
-        WriteOutcome::BadStamp => SubmitError::Retry.into(),
+        WriteOutcome::BadStamp => SubmitError::Retry,
     })
 }
 
@@ -551,7 +550,7 @@ mod tests {
     #[test]
     fn nothing_of_a_request_goes_before_what_is_before_it_was_judged() {
         for (error, goes) in [(SubmitError::SessionExpired, true), (SubmitError::Retry, false)] {
-            let outcome: WriteResult = Err(error.into());
+            let outcome: WriteResult = Err(error);
             let chain = begun_chain();
             let (queue, mut end) = Queue::new();
             let (mut waiting, mut kept) = (Vec::new(), Vec::new());
@@ -569,8 +568,8 @@ mod tests {
             end.gather(other, &mut waiting);
             let other = end.take_batch(&mut waiting, &mut kept, &chain).unwrap();
             assert_eq!((other.len(), waiting.len(), kept.len()), (1, 0, 1));
-            other.into_iter().for_each(|waiting| waiting.caller.tell(Err(SubmitError::Busy.into())));
-            assert_eq!(alone.remove(0).unwrap().try_recv(), Ok(Err(SubmitError::Busy.into())));
+            other.into_iter().for_each(|waiting| waiting.caller.tell(Err(SubmitError::Busy)));
+            assert_eq!(alone.remove(0).unwrap().try_recv(), Ok(Err(SubmitError::Busy)));
 
             first.into_iter().for_each(|waiting| waiting.caller.end(outcome.clone()));
             waiting.append(&mut kept);

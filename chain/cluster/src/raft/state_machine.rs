@@ -101,12 +101,10 @@ impl StateMachine {
         let applied = match entry.payload {
             Payload::Blank => self.chain.advance(position, None).map(|()| Answer::default()),
             Payload::Normal(command) => match &*command.take().map_err(io::Error::other)? {
-                LogEntry::Chain(ReplicatedEntry::Batch(batch)) => {
-                    self.counters.batch_writes.count(batch.writes().len() as u64);
-                    let applied = self.chain.apply_detailed(position, batch);
-                    applied.map(|writes| Answer { writes: Some(writes), ..Answer::default() })
-                }
                 LogEntry::Chain(entry) => {
+                    if let ReplicatedEntry::Batch(batch) = entry {
+                        self.counters.batch_writes.count(batch.writes().len() as u64);
+                    }
                     let applied = self.chain.apply(position, entry);
                     applied.map(|outcome| Answer { outcome: Some(outcome), ..Answer::default() })
                 }

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
 use tensor_chain::replicated::two_phase::StepOutcome;
-use tensor_chain::replicated::{ControlOutcome, DetailedOutcome, EntryOutcome, LogPosition};
+use tensor_chain::replicated::{ControlOutcome, EntryOutcome, LogPosition};
 
 use crate::api::Peer;
 use crate::raft::command::Command;
@@ -92,8 +92,6 @@ pub(super) struct Answer {
     pub(super) outcome: Option<EntryOutcome>,
     #[serde(skip)]
     pub(super) control: Option<ControlOutcome>,
-    #[serde(skip)]
-    pub(super) writes: Option<Vec<DetailedOutcome>>,
     #[serde(skip)]
     pub(super) step: Option<StepOutcome>,
 }

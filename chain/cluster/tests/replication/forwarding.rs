@@ -53,7 +53,7 @@ async fn followers_and_learners_take_writes_in_batches_and_in_order() {
     writes[5] = Write { changeset: Changeset::single(update).unwrap(), session: None };
     let mut outcomes = follower.submit_many(writes).await;
     let absent = Rejection::KeyAbsent { key: "absent".to_owned() };
-    assert_eq!(outcomes.remove(5), Err(SubmitError::Rejected(absent)));
+    assert_eq!(outcomes.remove(5), Err(SubmitError::Refused(absent.into())));
     assert!(outcomes.into_iter().map(|outcome| outcome.unwrap().height).is_sorted());
     assert!(cluster.get(leader, "large") == Some(large(11).into_bytes()));
     assert_eq!(follower.statistics().queued_bytes, 0);

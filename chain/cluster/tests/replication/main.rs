@@ -1,6 +1,5 @@
 //! Replicas in one process, over memory links and over TLS.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
-#![expect(deprecated, reason = "`submit` calls its successor, and has all that most of these tests check")]
 
 mod audit;
 mod common;

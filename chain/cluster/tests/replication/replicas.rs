@@ -40,7 +40,7 @@ async fn writes_that_wait_together_share_blocks_and_each_has_its_own_outcome() {
     let mut writes: Vec<Write> = (0..500).map(|n| put(&format!("key-{n}"), "x", None)).collect();
     writes.insert(250, fails);
     let outcomes = cluster.node(leader).submit_many(writes).await;
-    assert!(matches!(outcomes[250], Err(SubmitError::Rejected(_))));
+    assert!(matches!(outcomes[250], Err(SubmitError::Refused(_))));
     assert_eq!(outcomes.iter().filter(|outcome| outcome.is_ok()).count(), 500);
     let status = cluster.assert_equal().await;
     assert!(status.height.0 < 250, "{} blocks", status.height);

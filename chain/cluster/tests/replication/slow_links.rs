@@ -93,7 +93,7 @@ async fn write_and_read(nodes: &[Node], key: &str) {
     until_async("a write is committed", async || {
         let Some(leader) = nodes.iter().find(|node| node.replica.status().leads()) else { return false };
         let outcome = leader.replica.submit(put(key, "value", None)).await;
-        assert!(!matches!(outcome, Err(SubmitError::Rejected(_))), "{outcome:?}");
+        assert!(!matches!(outcome, Err(SubmitError::Refused(_))), "{outcome:?}");
         outcome.is_ok()
     })
     .await;

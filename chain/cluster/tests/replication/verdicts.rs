@@ -10,7 +10,7 @@ use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{BlockHash, Changeset, Height, NodeId};
-use tensor_cluster::api::{SessionRequest, SubmitError, Write, WriteError};
+use tensor_cluster::api::{SessionRequest, SubmitError, Write};
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::link::PeerService;
 use tensor_cluster::multiplexer::ServiceId;
@@ -61,20 +61,20 @@ async fn merges_and_refusals_arrive_whole_through_every_member() {
         write.session = Some(SessionRequest { client, sequence });
     }
 
-    let results = follower.submit_many_detailed(writes.clone()).await;
-    let [Ok(first), Ok(second), Err(WriteError::Refused(Refusal::Contract(violation))), Err(stale)] =
+    let results = follower.submit_many(writes.clone()).await;
+    let [Ok(first), Ok(second), Err(SubmitError::Refused(Refusal::Contract(violation))), Err(stale)] =
         &results[..]
     else {
         panic!("{results:?}")
     };
     assert_eq!([first.merges[0].name(), second.merges[0].name()], ["applied", "orthogonal"]);
     assert_eq!((violation.rule.as_str(), violation.margin()), ("short", Some(5.0)));
-    assert!(matches!(stale, WriteError::Refused(Refusal::ContractRecord(_))), "{stale}");
+    assert!(matches!(stale, SubmitError::Refused(Refusal::ContractRecord(_))), "{stale}");
     for node in &nodes {
-        assert_eq!(node.submit_many_detailed(writes.clone()).await, results, "a retry");
+        assert_eq!(node.submit_many(writes.clone()).await, results, "a retry");
     }
-    assert_eq!(follower.submit(writes[1].clone()).await, Ok(second.committed));
-    assert!(matches!(follower.submit(writes[2].clone()).await, Err(SubmitError::Rejected(_))));
+    assert_eq!(follower.submit(writes[1].clone()).await, Ok(second.clone()));
+    assert_eq!(follower.submit(writes[2].clone()).await, results[2]);
     cluster.assert_equal().await;
     assert_eq!(follower.replica().chain().get_embedding("v").unwrap(), Some(vector(&[3.0, 4.0])));
 }
@@ -88,16 +88,16 @@ async fn additions_and_contracts_are_neither_forwarded_nor_logged_until_every_me
     assert_eq!(cluster.leader().await, leader);
     cluster.until(old, |status| status.tip_hash != BlockHash::default()).await;
     let nodes = [leader, old].map(|index| Forwarder::new(cluster.node(index).clone()));
-    let too_old = Err(WriteError::Refused(Refusal::ClusterTooOld { needed: 3, cluster: 2 }));
+    let too_old = Err(SubmitError::Refused(Refusal::ClusterTooOld { needed: 3, cluster: 2 }));
 
     let last_log = cluster.node(leader).status().last_log;
-    assert_eq!(cluster.node(leader).submit_detailed(add(None, &[1.0])).await, too_old);
+    assert_eq!(cluster.node(leader).submit(add(None, &[1.0])).await, too_old);
     assert_eq!(cluster.node(leader).status().last_log, last_log);
 
     // The other writes of a request still go.
     let writes = vec![put("a", "1", None), add(None, &[1.0]), contract(), put("b", "1", None)];
-    let direct = cluster.node(leader).submit_many_detailed(writes.clone()).await;
-    for results in [direct, nodes[1].submit_many_detailed(writes).await] {
+    let direct = cluster.node(leader).submit_many(writes.clone()).await;
+    for results in [direct, nodes[1].submit_many(writes).await] {
         assert!(results[0].is_ok() && results[3].is_ok(), "{results:?}");
         assert_eq!([&results[1], &results[2]], [&too_old; 2]);
     }
@@ -105,6 +105,6 @@ async fn additions_and_contracts_are_neither_forwarded_nor_logged_until_every_me
 
     cluster.node(old).register(ServiceId::Version, Arc::new(Reports(3)));
     until_async("the version rises", async || cluster.node(leader).cluster_version() >= 3).await;
-    nodes[1].submit_detailed(add(None, &[1.0])).await.unwrap();
-    nodes[1].submit_detailed(contract()).await.unwrap();
+    nodes[1].submit(add(None, &[1.0])).await.unwrap();
+    nodes[1].submit(contract()).await.unwrap();
 }

@@ -70,7 +70,7 @@ async fn the_version_rises_when_the_last_member_is_upgraded() {
     assert!(leader.open_session().await.unwrap() >= 1 << 52);
     cluster.put("a", "1", Some((old_session, 1))).await;
     let reused = leader.submit(put("b", "1", Some((old_session, 1)))).await.unwrap_err();
-    assert_eq!(reused, SubmitError::SEQUENCE_REUSED);
+    assert_eq!(reused, SubmitError::SequenceReused);
     assert!(reused.to_string().contains("different request"), "{reused}");
 }
 

@@ -53,7 +53,7 @@ pub(crate) fn replay(
 ) -> Result<Applied, ReplayError> {
     let validated = apply::validate(rules, head, state, Window::Replay, block.changesets.clone())?;
     if let Some((position, refusal)) = validated.first_refusal() {
-        return Err(BlockFault::Rejected { position, rejection: refusal.to_rejection() }.into());
+        return Err(BlockFault::Rejected { position, refusal: refusal.clone() }.into());
     }
     // The results of additions were computed again, and a changeset of duplicates was left out.
     if block.changesets.iter().any(Changeset::has_additions) && validated.accepted != block.changesets {

@@ -109,7 +109,7 @@ pub fn audit_snapshot_blocks(
 ) -> Result<DirAudit, AuditError> {
     let (log, params) = open_blocks(file, offset, tip)?;
     if log.segment_start(0) > log.base().map_or(0, |base| base.block.offset) {
-        return Err(ChainError::refusal(file, INCOMPLETE).into());
+        return Err(ChainError::unfit(file, INCOMPLETE).into());
     }
     audit_log((log, params), depth, kernels, trusted, checkpoint)
 }

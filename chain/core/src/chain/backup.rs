@@ -1,6 +1,5 @@
 //! Online backup of a chain.
 
-use std::io;
 use std::path::Path;
 
 use crate::chain::TensorChain;
@@ -12,7 +11,7 @@ use crate::storage::dir::{DOCUMENTS_FORMAT, DataDir, SEGMENTS_FORMAT, format_of_
 use crate::storage::error::StoreError;
 use crate::storage::log::records::first_record;
 use crate::storage::log::segments::{fits_one_segment, place_frames};
-use crate::storage::log::{CleanMarker, Frame, LogError, MARKER_FILE_NAME, Scan};
+use crate::storage::log::{CleanMarker, Frame, MARKER_FILE_NAME, Scan};
 
 impl TensorChain {
     /// Copies the chain, as of this call, into a new data directory. Commits can continue meanwhile. The
@@ -30,8 +29,7 @@ impl TensorChain {
         let dir = DataDir::open(to).map_err(StoreError::from)?;
         if holds_chain(dir.path()) && !is_unfinished_copy(&dir) {
             // Also what is left of one whose log is gone.
-            let (file, source) = (dir.path().to_owned(), io::ErrorKind::AlreadyExists.into());
-            return Err(StoreError::from(LogError::Io { file, source }).into());
+            return Err(ChainError::unfit(dir.path(), "already exists, and holds a chain"));
         }
         self.copy_into(&dir)
     }

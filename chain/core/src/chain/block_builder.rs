@@ -46,10 +46,7 @@ impl BlockBuilder<'_> {
     /// The error that [`TensorChain::commit`] would return for the first rejected changeset, or
     /// [`ValidationFailed`](ChainError::ValidationFailed) if there are no changesets or more than fit in a block.
     pub fn build(self) -> Result<Block, ChainError> {
-        self.changesets
-            .iter()
-            .try_for_each(Changeset::check_import_keys)
-            .map_err(|refusal| refusal.to_rejection())?;
+        self.changesets.iter().try_for_each(Changeset::check_import_keys)?;
         self.chain.ledger()?.propose(self.changesets)
     }
 }

@@ -3,7 +3,6 @@
 use crate::chain::TensorChain;
 use crate::error::{ChainError, CommitError, TransactionFailure};
 use crate::ledger::group_commit::BlockWriter;
-use crate::model::block::CommitReceipt;
 use crate::model::changeset::Changeset;
 use crate::model::verdict::Commit;
 
@@ -34,19 +33,6 @@ impl TensorChain {
     /// The chain is not initialized or belongs to a cluster, or a changeset has more operations than the configured
     /// limit. Nothing is committed then.
     pub fn commit_changesets(
-        &self,
-        changesets: &[Changeset],
-    ) -> Result<Vec<Result<CommitReceipt, ChainError>>, ChainError> {
-        let outcomes = self.commit_changesets_detailed(changesets)?;
-        Ok(outcomes.into_iter().map(|outcome| Ok(outcome?.receipt)).collect())
-    }
-
-    /// Like [`commit_changesets`](Self::commit_changesets), with the results of
-    /// [`commit_detailed`](Self::commit_detailed).
-    ///
-    /// # Errors
-    /// Same as [`commit_changesets`](Self::commit_changesets).
-    pub fn commit_changesets_detailed(
         &self,
         changesets: &[Changeset],
     ) -> Result<Vec<Result<Commit, CommitError>>, ChainError> {

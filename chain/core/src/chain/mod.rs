@@ -132,8 +132,7 @@ impl TensorChain {
         Ok(self.commit_detailed(workspace)?.receipt)
     }
 
-    /// Like [`commit`](Self::commit), and also reports what became of each addition, or which rule refused the
-    /// transaction and by what margin.
+    /// Like [`commit`](Self::commit), and also reports what became of each addition.
     ///
     /// # Errors
     /// [`Refused`](CommitError::Refused) with the reason. Otherwise the same as [`commit`](Self::commit).

@@ -222,9 +222,7 @@ impl TensorChain {
         self.refuse_replicated()?;
         let ledger = self.ledger()?;
         let store = self.store();
-        let dir = store.locked_dir().ok_or_else(|| {
-            ChainError::refusal("".as_ref(), "only a chain in a writable directory can be pruned")
-        })?;
+        let dir = store.locked_dir().ok_or(StoreError::NotPrunable)?;
         let _one_at_a_time = ledger.lock_base();
         // What an interrupted call has left may be the room that this one needs.
         self.clear_history()?;
@@ -235,7 +233,7 @@ impl TensorChain {
                 if archive.canonicalize().ok() == dir.canonicalize().ok()
                     || archive.join(FORMAT_FILE).exists()
                 {
-                    return Err(ChainError::refusal(
+                    return Err(ChainError::unfit(
                         archive,
                         "is a data directory; an archive needs a folder of its own",
                     ));
@@ -260,7 +258,7 @@ impl TensorChain {
         ledger.write_base(base::BaseSpec::of_horizon(horizon), &path, |base| {
             match base.digest == signed.digest {
                 true => Ok(signed.clone()),
-                false => Err(ChainError::refusal(
+                false => Err(ChainError::unfit(
                     files.dir(),
                     "the state at the horizon is not the one that was signed; nothing was removed",
                 )),

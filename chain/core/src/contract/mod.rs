@@ -3,7 +3,7 @@
 //! A [`Rule`] has a name, a key prefix, a [`Subject`] and a [`Shape`]. The rules together are the [`Contract`], which
 //! is stored under [`CONTRACT_KEY`] like any other value, so the state root, snapshots and replay cover it. It applies
 //! to every changeset after the one that writes it. A changeset that breaks a rule is refused with a [`Violation`],
-//! which calls such as [`commit_detailed`](crate::TensorChain::commit_detailed) return.
+//! which the error of every commit call holds.
 //!
 //! Rules are decided exactly, on vectors as they are stored: 15-bit codes under one power of two. A vector on a bound
 //! is accepted. A number such as 0.1 is rounded when it is stored, and can so come to lie just beyond a bound of 0.1.

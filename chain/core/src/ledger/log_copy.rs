@@ -129,7 +129,7 @@ impl LogCopy {
     fn check_ancestry(&self, source: &Source<'_>) -> Result<(), ChainError> {
         let (records, header) = (Records::of_segments(&self.dir)?, first_record(source.params));
         if records.read(0).is_ok_and(|own| own != header) {
-            return Err(ChainError::refusal(&self.dir, "holds the blocks of another chain"));
+            return Err(ChainError::unfit(&self.dir, "holds the blocks of another chain"));
         }
         let Some(last) = self.last_sound_frame(&records, header.len() as u64)? else { return Ok(()) };
         let (hash, frame_at) =
@@ -193,7 +193,7 @@ impl LogCopy {
     }
 
     fn diverged(&self) -> ChainError {
-        ChainError::refusal(
+        ChainError::unfit(
             &self.dir,
             "holds blocks that this chain does not have, as after a restore; use a new folder",
         )

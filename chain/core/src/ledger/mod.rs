@@ -220,7 +220,7 @@ impl Ledger {
         let mut head = self.writable_head()?;
         let validated = self.validate(&mut head, Window::STANDALONE, batch)?;
         if let Some((_, refusal)) = validated.first_refusal() {
-            return Err(refusal.to_rejection().into());
+            return Err(refusal.clone().into());
         }
         let summary = self.summarize(&head, &validated.accepted)?;
         // The head keeps its tree: the block is linked on another, read from the index.

@@ -64,10 +64,11 @@ pub(crate) fn rows(
     for (height, numbers) in replaced {
         read_limits::check()?;
         let block = match store.existing_block(height) {
-            // A deletion leaves no record, so a damaged block is not needed for it.
-            Err(StoreError::Log(LogError::Corrupt { .. } | LogError::Io { .. }))
-                if are_last_writes(store, numbers.iter().map(|&number| &writes[number]))? =>
-            {
+            // A deletion leaves no record, so a damaged or missing block is not needed for it.
+            Err(
+                StoreError::Log(LogError::Corrupt { .. } | LogError::Io { .. })
+                | StoreError::MissingHistory(_),
+            ) if are_last_writes(store, numbers.iter().map(|&number| &writes[number]))? => {
                 continue;
             }
             block => block?,

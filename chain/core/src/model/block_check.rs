@@ -3,7 +3,7 @@
 use crate::model::block::{BLOCK_VERSION, Block, Tip};
 use crate::model::genesis::ChainParams;
 use crate::model::operation::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
-use crate::model::rejection::Rejection;
+use crate::model::verdict::Refusal;
 use crate::primitives::ids::{BlockHash, Height, NodeId, StateRoot, TxRoot};
 
 /// Why a block is invalid.
@@ -86,12 +86,12 @@ pub enum BlockFault {
         got: usize,
     },
     /// The block contains a changeset that must be rejected.
-    #[error("changeset {position}: {rejection}")]
+    #[error("changeset {position}: {refusal}")]
     Rejected {
         /// Its position in the block.
         position: usize,
         /// Why it is rejected.
-        rejection: Rejection,
+        refusal: Refusal,
     },
     /// `state_root` does not match the result of applying the changesets.
     #[error("state root {actual}, expected {expected}")]

@@ -69,12 +69,9 @@ pub enum Rejection {
         /// Dimension of the chain.
         expected: u32,
     },
-    /// Returned for a retried request whose original rejection was too large to cache, and in place of a
-    /// [`Refusal`](crate::verdict::Refusal) that has no variant here, such as a broken rule of the contract.
+    /// Returned for a retried request whose original rejection was too large to cache.
     #[error(
-        "the write was rejected and changed nothing, but the reason is not available here: this call cannot report \
-         a broken rule of the contract, a reserved key or a cluster version that is too low (the `_detailed` calls \
-         can), and a retry cannot report a reason that was too large to cache"
+        "the write was rejected on an earlier attempt and changed nothing; the reason was too large to cache"
     )]
     DetailsForgotten,
 }

@@ -1,7 +1,4 @@
-//! Detailed verdicts: why a changeset was refused, or how its additions were merged.
-//!
-//! [`Rejection`] and [`CommitReceipt`] cannot grow without breaking their users. Calls whose names end in `_detailed`
-//! return the types of this module instead.
+//! Verdicts: why a changeset was refused, or how its additions were merged.
 
 use crate::contract::{RecordFault, Violation};
 use crate::document::DocumentFault;
@@ -136,24 +133,6 @@ pub enum AbortCause {
     Restarted,
 }
 
-impl Refusal {
-    /// The nearest [`Rejection`], or [`DetailsForgotten`](Rejection::DetailsForgotten) if none is near.
-    #[must_use]
-    pub fn to_rejection(&self) -> Rejection {
-        match self {
-            Self::Rejected(rejection) => rejection.clone(),
-            Self::Addition(fault) => fault.to_rejection(),
-            Self::Contract(_)
-            | Self::ContractRecord(_)
-            | Self::ClusterTooOld { .. }
-            | Self::Locked { .. }
-            | Self::ImportKey { .. }
-            | Self::Document(_)
-            | Self::Aborted(_) => Rejection::DetailsForgotten,
-        }
-    }
-}
-
 // Lower tags are those of `Rejection`, so that sessions cached by earlier versions decode as refusals.
 const CONTRACT: u8 = 64;
 const CONTRACT_RECORD: u8 = 65;
@@ -197,8 +176,8 @@ impl Encode for Refusal {
                 writer.u8(DOCUMENT);
                 fault.encode(writer);
             }
-            // No session stores it, and only an older member forwards such a write.
-            Self::ImportKey { .. } => self.to_rejection().encode(writer),
+            // It has no tag: a node refuses such a write before it proposes or forwards it.
+            Self::ImportKey { .. } => Rejection::DetailsForgotten.encode(writer),
         }
     }
 }

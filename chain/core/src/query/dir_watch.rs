@@ -47,7 +47,7 @@ impl DirWatch {
         let log = LogReader::open_read_only(dir).map_err(StoreError::from)?;
         let horizon = log.base().map_or(Height::GENESIS, |base| base.height());
         if from.is_some_and(|from| from < horizon) {
-            return Err(StoreError::from(MissingHistory::Pruned { horizon }).into());
+            return Err(MissingHistory::Pruned { horizon }.into());
         }
         let mut skipped = None;
         for frame in log.frames_near(from.map_or(Height(u64::MAX), |from| from.previous().unwrap_or(from))) {
@@ -91,7 +91,7 @@ impl DirWatch {
             if self.last.is_none_or(|last| {
                 last.end != base.block.offset || base.hash(last.height).ok() != Some(last.hash)
             }) {
-                return Err(StoreError::from(MissingHistory::Pruned { horizon: base.height() }).into());
+                return Err(MissingHistory::Pruned { horizon: base.height() }.into());
             }
             self.last = None;
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::chain::ReplicatedChain;
 use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
-use super::outcome::{DetailedOutcome, Remembered, WriteOutcome};
+use super::outcome::{Remembered, WriteOutcome};
 use super::sessions::{Admission, RequestDigest, Sessions, request_digest};
 use super::shard::ShardInfo;
 use super::two_phase::Locks;
@@ -35,13 +35,13 @@ pub(super) fn apply_batch(
     ledger: &Ledger,
     position: LogPosition,
     batch: &ReplicatedBatch,
-) -> Result<Vec<DetailedOutcome>, ChainError> {
+) -> Result<Vec<WriteOutcome>, ChainError> {
     let (version, adopts) = (chain.cluster_version(), chain.shard().is_some_and(ShardInfo::adopts_sessions));
     let (window, mut head) = (chain.window(), ledger.writable_head()?);
     let (store, rules, stamp) = (ledger.store(), ledger.rules(), batch.stamp());
     if stamp.timestamp_ms < head.tip.timestamp_ms || !batch.is_signed(rules.params.chain_id) {
         store.write(vec![applied_op(position)])?;
-        return Ok(vec![DetailedOutcome::skipped(WriteOutcome::BadStamp); batch.writes().len()]);
+        return Ok(vec![WriteOutcome::BadStamp; batch.writes().len()]);
     }
     let mut sessions = Sessions::new(store.index(), position.index).adopting(adopts);
     let Admitted { fresh, mut outcomes, repeats } =
@@ -75,10 +75,10 @@ pub(super) fn apply_batch(
         let (outcome, remembered) = match verdict {
             Ok(Accepted { merges, .. }) => {
                 let (receipt, log_index) = (CommitReceipt { height, hash }, position.index);
-                let outcome = DetailedOutcome::committed(receipt, log_index, merges.clone());
+                let outcome = WriteOutcome::Committed { receipt, log_index, merges: merges.clone() };
                 (outcome, Remembered::Committed { height, log_index, merges })
             }
-            Err(refusal) => (DetailedOutcome::refused(refusal.clone()), Remembered::Refused(refusal)),
+            Err(refusal) => (WriteOutcome::Refused(refusal.clone()), Remembered::Refused(refusal)),
         };
         if let Some(request) = write.session {
             sessions.remember(request, digest(write, version), remembered);
@@ -111,7 +111,7 @@ struct Admitted<'b> {
     /// Rows to be validated, ascending.
     fresh: Vec<(usize, &'b Write)>,
     /// By row.
-    outcomes: Vec<Option<DetailedOutcome>>,
+    outcomes: Vec<Option<WriteOutcome>>,
     /// Rows that ask the same as an earlier, fresh row, with that row.
     repeats: Vec<(usize, usize)>,
 }
@@ -132,7 +132,7 @@ fn admit<'b>(
     let unless_locked = |admitted: &mut Admitted<'b>, row: usize, write: &'b Write| {
         match locks.blocking_write(ledger.rules(), &write.changeset)? {
             Some(blocked) => {
-                admitted.outcomes[row] = Some(DetailedOutcome::refused(Refusal::Locked { key: blocked.key }))
+                admitted.outcomes[row] = Some(WriteOutcome::Refused(Refusal::Locked { key: blocked.key }))
             }
             None => admitted.fresh.push((row, write)),
         }
@@ -141,7 +141,7 @@ fn admit<'b>(
     for (row, write) in batch.writes().iter().enumerate() {
         // Before the session is asked, so that the request can be sent again after an upgrade.
         if let Err(refusal) = check_supported(&write.changeset, version) {
-            admitted.outcomes[row] = Some(DetailedOutcome::refused(refusal));
+            admitted.outcomes[row] = Some(WriteOutcome::Refused(refusal));
             continue;
         }
         let Some(request) = write.session else {
@@ -151,9 +151,7 @@ fn admit<'b>(
         if let Some(&first) = asked.get(&request) {
             match digest(write, version) == digest(&batch.writes()[first], version) {
                 true => admitted.repeats.push((row, first)),
-                false => {
-                    admitted.outcomes[row] = Some(DetailedOutcome::skipped(WriteOutcome::SEQUENCE_REUSED))
-                }
+                false => admitted.outcomes[row] = Some(WriteOutcome::SequenceReused),
             }
             continue;
         }
@@ -164,9 +162,9 @@ fn admit<'b>(
                 continue;
             }
             Admission::Known(remembered) => recall(ledger, remembered, &mut told)?,
-            Admission::Reused => DetailedOutcome::skipped(WriteOutcome::SEQUENCE_REUSED),
-            Admission::Expired => DetailedOutcome::skipped(WriteOutcome::SessionExpired),
-            Admission::TooOld { oldest } => DetailedOutcome::skipped(WriteOutcome::SequenceTooOld { oldest }),
+            Admission::Reused => WriteOutcome::SequenceReused,
+            Admission::Expired => WriteOutcome::SessionExpired,
+            Admission::TooOld { oldest } => WriteOutcome::SequenceTooOld { oldest },
         };
         admitted.outcomes[row] = Some(outcome);
     }
@@ -183,15 +181,15 @@ fn recall(
     ledger: &Ledger,
     remembered: Remembered,
     told: &mut Option<CommitReceipt>,
-) -> Result<DetailedOutcome, ChainError> {
+) -> Result<WriteOutcome, ChainError> {
     Ok(match remembered {
         Remembered::Committed { height, log_index, merges } => {
             let receipt = match told.filter(|receipt| receipt.height == height) {
                 Some(receipt) => receipt,
                 None => *told.insert(receipt_at(ledger, height)?),
             };
-            DetailedOutcome::committed(receipt, log_index, merges)
+            WriteOutcome::Committed { receipt, log_index, merges }
         }
-        Remembered::Refused(refusal) => DetailedOutcome::refused(refusal),
+        Remembered::Refused(refusal) => WriteOutcome::Refused(refusal),
     })
 }

@@ -9,7 +9,7 @@ use super::control::Control;
 use super::download::Downloads;
 use super::entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
 use super::finality::{Finality, MAX_CHECKPOINTS, VoterSet};
-use super::outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
+use super::outcome::{EntryOutcome, WriteOutcome};
 use super::sessions;
 use super::two_phase::Locks;
 use crate::chain::TensorChain;
@@ -179,25 +179,18 @@ impl ReplicatedChain {
                 Ok(EntryOutcome::Session { client: position.index })
             }
             ReplicatedEntry::Vote(vote) => self.count(position, vote).map(|()| EntryOutcome::Vote),
-            ReplicatedEntry::Batch(batch) => {
-                let outcomes = self.apply_detailed(position, batch)?;
-                Ok(EntryOutcome::Writes(outcomes.into_iter().map(|detailed| detailed.outcome).collect()))
-            }
+            ReplicatedEntry::Batch(batch) => self.apply_writes(position, batch).map(EntryOutcome::Writes),
         }
     }
 
-    /// Like [`apply`](Self::apply) for a batch, with each write's merges or its refusal in full.
-    ///
-    /// # Errors
-    /// As [`apply`](Self::apply).
-    pub fn apply_detailed(
+    fn apply_writes(
         &self,
         position: LogPosition,
         batch: &ReplicatedBatch,
-    ) -> Result<Vec<DetailedOutcome>, ChainError> {
+    ) -> Result<Vec<WriteOutcome>, ChainError> {
         let Ok(ledger) = self.chain.ledger() else {
             self.advance(position, None)?;
-            return Ok(vec![DetailedOutcome::skipped(WriteOutcome::BadStamp); batch.writes().len()]);
+            return Ok(vec![WriteOutcome::BadStamp; batch.writes().len()]);
         };
         apply_batch(self, ledger, position, batch)
     }

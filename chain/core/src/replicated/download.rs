@@ -86,7 +86,7 @@ impl ReplicatedChain {
             false => store.base(),
         };
         if base.as_ref().is_some_and(|base| base.block.end > log_len) {
-            return Err(ChainError::refusal("snapshot".as_ref(), "the chain was pruned meanwhile; retry"));
+            return Err(StoreError::PrunedMeanwhile.into());
         }
 
         let PackedStart { bytes, len, from } = PackedStart::new(log.params(), base.as_ref(), held, log_len);

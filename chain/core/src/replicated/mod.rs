@@ -35,7 +35,7 @@ pub use download::{Download, MayOmit};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
 pub use finality::{Finality, VoterSet};
 pub use horizon::Horizon;
-pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
+pub use outcome::{EntryOutcome, WriteOutcome};
 #[doc(hidden)]
 pub use repair::{LogRepair, Repair};
 #[doc(hidden)]

@@ -2,7 +2,6 @@
 
 use crate::model::addition::Merge;
 use crate::model::block::{CommitReceipt, decode_list, encode_list};
-use crate::model::rejection::Rejection;
 use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
@@ -32,56 +31,23 @@ pub enum WriteOutcome {
         receipt: CommitReceipt,
         /// Index of the log entry that applied the write; for a retry, that of the original request.
         log_index: u64,
+        /// One for each addition, in order.
+        merges: Vec<Merge>,
     },
-    /// The write was rejected, now or on its first attempt.
-    Rejected(Rejection),
+    /// The write was refused, now or on its first attempt.
+    Refused(Refusal),
     /// The client id was never issued, or its session was evicted.
     SessionExpired,
-    /// The sequence number cannot be used: it is so old that its outcome, if there was one, is no longer cached, or
-    /// this is [`SEQUENCE_REUSED`](Self::SEQUENCE_REUSED).
+    /// The sequence number is so old that its outcome, if there was one, is no longer cached.
     SequenceTooOld {
         /// The lowest sequence number that is still accepted.
         oldest: u64,
     },
+    /// The session has used the same sequence number for a different request.
+    SequenceReused,
     /// The whole batch was ignored: its signature is invalid, its timestamp is earlier than the tip's, or the chain has
     /// no genesis block.
     BadStamp,
-}
-
-impl WriteOutcome {
-    /// The write was not applied, because its session used the same sequence number for a different request.
-    ///
-    /// No number is too old while 0 is accepted, so this value is unambiguous. A variant of its own would break
-    /// callers that match exhaustively.
-    pub const SEQUENCE_REUSED: Self = Self::SequenceTooOld { oldest: 0 };
-}
-
-/// The outcome of one write, with the details that [`WriteOutcome`] cannot hold.
-#[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub struct DetailedOutcome {
-    /// The outcome.
-    pub outcome: WriteOutcome,
-    /// For a committed write, one for each addition.
-    pub merges: Vec<Merge>,
-    /// For a rejected write, the reason in full.
-    pub refusal: Option<Refusal>,
-}
-
-impl DetailedOutcome {
-    pub(super) const fn committed(receipt: CommitReceipt, log_index: u64, merges: Vec<Merge>) -> Self {
-        Self { outcome: WriteOutcome::Committed { receipt, log_index }, merges, refusal: None }
-    }
-
-    pub(super) fn refused(refusal: Refusal) -> Self {
-        let outcome = WriteOutcome::Rejected(refusal.to_rejection());
-        Self { outcome, merges: Vec::new(), refusal: Some(refusal) }
-    }
-
-    /// Of a write that was not validated.
-    pub(super) const fn skipped(outcome: WriteOutcome) -> Self {
-        Self { outcome, merges: Vec::new(), refusal: None }
-    }
 }
 
 /// The outcome of a request, as it is kept.

@@ -9,7 +9,7 @@ use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::DirError;
 use crate::storage::index::IndexError;
-use crate::storage::log::{LOG_FILE_NAME, LogError};
+use crate::storage::log::LogError;
 
 /// An error from a chain's storage.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +67,23 @@ pub enum StoreError {
         /// The block that is there.
         actual: BlockHash,
     },
+    /// The store does not hold that part of the history.
+    #[error(transparent)]
+    MissingHistory(#[from] MissingHistory),
+    /// A file or a folder can be read, but is not fit for what was asked.
+    #[error("{}: {reason}", path.display())]
+    Unfit {
+        /// The file or folder.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: &'static str,
+    },
+    /// The chain is in memory, or its directory is read-only.
+    #[error("only a chain in a writable directory can be pruned")]
+    NotPrunable,
+    /// A pruning has removed blocks that a snapshot was about to include.
+    #[error("the chain was pruned while its snapshot was made; retry")]
+    PrunedMeanwhile,
     /// The chain has not been created yet.
     #[error("the store has no block log yet")]
     NoLog,
@@ -104,7 +121,7 @@ pub enum StoreError {
     Applied(DecodeError),
 }
 
-/// Why a chain cannot answer for a height below its tip. See [`ChainError::history`](crate::ChainError::history).
+/// Why a chain cannot answer for a height below its tip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MissingHistory {
@@ -122,19 +139,7 @@ pub enum MissingHistory {
     },
 }
 
-/// The released enums cannot grow, so it travels as the cause of an I/O error.
-impl From<MissingHistory> for StoreError {
-    fn from(missing: MissingHistory) -> Self {
-        LogError::Io { file: LOG_FILE_NAME.into(), source: io::Error::other(missing) }.into()
-    }
-}
-
 impl StoreError {
-    pub(crate) fn history(&self) -> Option<MissingHistory> {
-        let Self::Log(LogError::Io { source, .. }) = self else { return None };
-        source.get_ref()?.downcast_ref().copied()
-    }
-
     /// Whether a write met a full disk. A failed sync does not count, whatever its cause.
     pub(crate) fn is_disk_full(&self) -> bool {
         match self {

@@ -15,6 +15,7 @@ use crate::ledger::Ledger;
 use crate::model::addition::{Addition, Step};
 use crate::model::changeset::{Changeset, ChangesetError};
 use crate::model::operation::{Operation, is_key};
+use crate::model::verdict::Refusal;
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 use crate::storage::tables::state::{self, Value};
@@ -138,7 +139,7 @@ impl TransactionWorkspace {
         drop(contents);
         let mut value = own.map_or_else(|| self.ledger.value_at(key, self.begin), Ok)?;
         for delta in deltas.iter().rev() {
-            let sum = state::held(key, value)?.plus(key, delta).map_err(|fault| fault.to_rejection())?;
+            let sum = state::held(key, value)?.plus(key, delta).map_err(Refusal::from)?;
             value = Some(Value { is_vector: true, bytes: sum.vector.to_bytes() });
         }
         Ok(value.map(|value| value.bytes))

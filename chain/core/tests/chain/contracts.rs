@@ -71,7 +71,7 @@ fn cause(chain: &TensorChain, operation: Operation) -> Option<Cause> {
 /// Commits changesets as one block, and returns the margin of each that is refused.
 fn margins(chain: &TensorChain, changesets: &[Changeset]) -> Vec<Option<f64>> {
     let before = chain.height();
-    let outcomes = chain.commit_changesets_detailed(changesets).unwrap();
+    let outcomes = chain.commit_changesets(changesets).unwrap();
     assert_eq!(before.next(), Some(chain.height()));
     outcomes.into_iter().map(|outcome| violation(outcome).map(|found| found.margin().unwrap())).collect()
 }

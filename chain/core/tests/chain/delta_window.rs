@@ -129,7 +129,7 @@ fn next_index(node: &ReplicatedChain) -> u64 {
 
 fn submit(node: &ReplicatedChain, begin: Option<u64>, axis: usize) -> Verdict {
     let request = (next_index(node), transaction(begin, axis, node.chain().height()));
-    apply(node, &[request]).remove(0).refusal.into()
+    crate::verdicts::refusal_of(&apply(node, &[request])[0]).into()
 }
 
 fn write_plainly(node: &ReplicatedChain, blocks: u64) {

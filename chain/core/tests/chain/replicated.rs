@@ -141,10 +141,10 @@ fn a_request_is_applied_once_and_answered_alike_every_time() {
         Rejection::ValueDiffers { key: "k".into(), expected: Some(b"3".into()), found: Some(b"2".into()) };
     assert_eq!(
         outcomes(&leader, 6, &batch(&leader, vec![refused()])),
-        [WriteOutcome::Rejected(found.clone())]
+        [WriteOutcome::Refused(found.clone().into())]
     );
     leader.apply(at(7), &batch(&leader, vec![write(put("k", "3"), None)])).unwrap();
-    assert_eq!(outcomes(&leader, 8, &batch(&leader, vec![refused()])), [WriteOutcome::Rejected(found)]);
+    assert_eq!(outcomes(&leader, 8, &batch(&leader, vec![refused()])), [WriteOutcome::Refused(found.into())]);
     let unknown = batch(&leader, vec![write(put("k", "9"), Some((77, 1)))]);
     assert_eq!(outcomes(&leader, 9, &unknown), [WriteOutcome::SessionExpired]);
     assert_eq!(leader.chain().get("k").unwrap(), Some(b"3".into()));

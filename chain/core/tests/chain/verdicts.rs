@@ -7,8 +7,8 @@ use tensor_chain::addition::{Addition, Fault};
 use tensor_chain::contract::{CONTRACT_KEY, Contract, Rule, Shape, Subject};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::{
-    ControlEntry, DetailedOutcome, LONG_TRANSACTIONS, ReplicatedChain, ReplicatedEntry, SessionRequest,
-    VECTOR_RULES, Write, WriteOutcome,
+    ControlEntry, LONG_TRANSACTIONS, ReplicatedChain, ReplicatedEntry, SessionRequest, VECTOR_RULES, Write,
+    WriteOutcome,
 };
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
@@ -63,24 +63,33 @@ pub fn cluster_at(version: u32, dir: &Path) -> ReplicatedChain {
 }
 
 /// Applies one entry of these changesets, each with its sequence number.
-pub fn apply(node: &ReplicatedChain, requests: &[(u64, Changeset)]) -> Vec<DetailedOutcome> {
+pub fn apply(node: &ReplicatedChain, requests: &[(u64, Changeset)]) -> Vec<WriteOutcome> {
     let write = |(sequence, changeset): &(u64, Changeset)| Write {
         changeset: changeset.clone(),
         session: Some(SessionRequest { client: CLIENT, sequence: *sequence }),
     };
     let batch = node.propose(requests.iter().map(write).collect(), 0).unwrap().unwrap();
-    node.apply_detailed(at(node.applied().unwrap().unwrap().index + 1), &batch).unwrap()
+    crate::replicated::outcomes(
+        node,
+        node.applied().unwrap().unwrap().index + 1,
+        &ReplicatedEntry::Batch(batch),
+    )
 }
 
-fn merge_names(outcome: &DetailedOutcome) -> Vec<&str> {
-    outcome.merges.iter().map(|merge| merge.name()).collect()
+fn merge_names(outcome: &WriteOutcome) -> Vec<&str> {
+    let WriteOutcome::Committed { merges, .. } = outcome else { return Vec::new() };
+    merges.iter().map(|merge| merge.name()).collect()
+}
+
+pub fn refusal_of(outcome: &WriteOutcome) -> Option<Refusal> {
+    if let WriteOutcome::Refused(refusal) = outcome { Some(refusal.clone()) } else { None }
 }
 
 #[test]
-fn a_refusal_names_rule_and_margin_and_older_calls_get_a_rejection() {
+fn a_refusal_names_rule_and_margin_in_every_kind_of_commit() {
     let chain = chain();
     chain.commit_changeset(contract()).unwrap();
-    let outcomes = chain.commit_changesets_detailed(&[embed(&[6.0, 8.0]), embed(&[3.0, 4.0])]).unwrap();
+    let outcomes = chain.commit_changesets(&[embed(&[6.0, 8.0]), embed(&[3.0, 4.0])]).unwrap();
     let [Err(CommitError::Refused(refusal)), Ok(commit)] = &outcomes[..] else { panic!("{outcomes:?}") };
     assert_eq!(rule_and_margin(refusal), ("short", Some(5.0)));
     assert_eq!((commit.receipt.hash, commit.merges.len()), (chain.tip_hash(), 0));
@@ -88,8 +97,13 @@ fn a_refusal_names_rule_and_margin_and_older_calls_get_a_rejection() {
     let workspace = chain.begin().unwrap();
     workspace.add_operation(embed(&[6.0, 8.0]).transactions()[0].clone()).unwrap();
     assert_eq!(chain.commit_detailed(workspace).unwrap_err().to_string(), refusal.to_string());
-    let older = chain.commit_changeset(embed(&[6.0, 8.0])).unwrap_err();
-    assert!(matches!(older, ChainError::TransactionFailed(TransactionFailure::Rejected(_))), "{older}");
+
+    let committed = chain.commit_changeset(embed(&[6.0, 8.0])).unwrap_err();
+    let built = chain.new_block().changeset(embed(&[6.0, 8.0])).build().unwrap_err();
+    for error in [committed, built] {
+        let ChainError::TransactionFailed(failure) = error else { panic!("{error}") };
+        assert_eq!(failure, TransactionFailure::Refused(refusal.clone()));
+    }
 }
 
 #[test]
@@ -132,12 +146,12 @@ fn below_version_3_a_cluster_refuses_additions_and_contracts_and_takes_them_agai
     let requests = [(1, add(None, &[1.0])), (2, plain("a")), (3, contract())];
     let before = apply(&node, &requests);
     let too_old = Some(Refusal::ClusterTooOld { needed: 3, cluster: 2 });
-    assert_eq!([&before[0].refusal, &before[1].refusal, &before[2].refusal], [&too_old, &None, &too_old]);
+    assert_eq!(before.iter().map(refusal_of).collect::<Vec<_>>(), [too_old.clone(), None, too_old]);
     assert_eq!((node.chain().get("v").unwrap(), format_of(dir.path())), (None, 2));
 
     node.apply_control(at(5), &ControlEntry::Version(VECTOR_RULES)).unwrap();
     let after = apply(&node, &requests);
-    assert!(after.iter().all(|each| matches!(each.outcome, WriteOutcome::Committed { .. })), "{after:?}");
+    assert!(after.iter().all(|each| matches!(each, WriteOutcome::Committed { .. })), "{after:?}");
     assert_eq!((&after[1], format_of(dir.path())), (&before[1], 3));
 }
 
@@ -170,13 +184,13 @@ fn a_cluster_takes_long_transactions_from_version_5_on() {
     let tip = Height(BEGIN_WINDOW + 1);
     (1..=tip.0).for_each(|sequence| _ = apply(&node, &[(sequence, plain("other"))]));
     let too_old = Some(Rejection::BeginTooOld { begin: Height::GENESIS, tip }.into());
-    assert_eq!(apply(&node, &[(tip.0 + 1, since_genesis("a"))])[0].refusal, too_old);
+    assert_eq!(refusal_of(&apply(&node, &[(tip.0 + 1, since_genesis("a"))])[0]), too_old);
 
     let next = node.applied().unwrap().unwrap().index + 1;
     node.apply_control(at(next), &ControlEntry::Version(LONG_TRANSACTIONS)).unwrap();
     let requests =
         [(tip.0 + 1, since_genesis("a")), (tip.0 + 2, add(Some(0), &[1.0])), (tip.0 + 3, since_genesis("a"))];
-    let refusals: Vec<_> = apply(&node, &requests).into_iter().map(|outcome| outcome.refusal).collect();
+    let refusals: Vec<_> = apply(&node, &requests).iter().map(refusal_of).collect();
     // A retry keeps its verdict, and an addition keeps the limit.
     assert_eq!(refusals, [too_old.clone(), too_old, None]);
     assert_eq!(format_of(dir.path()), 5);
@@ -196,11 +210,11 @@ fn a_retry_gets_its_whole_verdict_after_a_restart_and_from_a_snapshot() {
     let outcomes = apply(&node, &requests);
     let names: Vec<_> = outcomes.iter().map(merge_names).collect();
     assert_eq!(names, [&["applied"][..], &["orthogonal"], &["deduplicated"], &[]]);
-    assert_eq!(rule_and_margin(outcomes[3].refusal.as_ref().unwrap()), ("short", Some(5.0)));
+    assert_eq!(rule_and_margin(&refusal_of(&outcomes[3]).unwrap()), ("short", Some(5.0)));
     // The same vector as a plain write is another request.
     let as_embed =
         Changeset::new(Some(Height(1)), [].into(), embed(&[3.0, 0.0]).transactions().to_vec(), None);
-    assert_eq!(apply(&node, &[(2, as_embed.unwrap())])[0].outcome, WriteOutcome::SEQUENCE_REUSED);
+    assert_eq!(apply(&node, &[(2, as_embed.unwrap())])[0], WriteOutcome::SequenceReused);
     let (_, bytes) = snapshot(&node);
     node.close().unwrap();
     drop(node);

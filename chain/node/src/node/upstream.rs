@@ -9,8 +9,8 @@ use futures_util::future::BoxFuture;
 use tensor_chain::{ChainId, Height, NodeId, Parameters, TensorChain};
 use tensor_client::wire::TicketInfo;
 use tensor_cluster::api::{
-    AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
-    Write, WriteResult,
+    AdminError, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write,
+    WriteResult,
 };
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::{Caller, Forwarder};
@@ -103,22 +103,13 @@ pub(super) async fn show_heights(upstream: Arc<ReplicaUpstream>) {
     }
 }
 
-#[expect(deprecated, reason = "the trait requires the calls without details")]
 impl Upstream for ReplicaUpstream {
-    fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>> {
+    fn submit(&self, write: Write) -> BoxFuture<'_, WriteResult> {
         Box::pin(self.forwarder.submit(write))
     }
 
-    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>> {
+    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
         Box::pin(self.forwarder.submit_many(writes))
-    }
-
-    fn submit_detailed(&self, write: Write) -> BoxFuture<'_, WriteResult> {
-        Box::pin(self.forwarder.submit_detailed(write))
-    }
-
-    fn submit_many_detailed(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
-        Box::pin(self.forwarder.submit_many_detailed(writes))
     }
 
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>> {

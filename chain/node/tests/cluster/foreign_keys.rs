@@ -23,7 +23,7 @@ pub fn write_to_shard_0(cluster: &Cluster, operations: Vec<Operation>) {
         replica.read_barrier().await.unwrap();
         for operation in operations {
             replica
-                .submit_detailed(Write { changeset: Changeset::single(operation).unwrap(), session: None })
+                .submit(Write { changeset: Changeset::single(operation).unwrap(), session: None })
                 .await
                 .unwrap();
         }

@@ -11,7 +11,7 @@ use futures_util::future::{BoxFuture, join_all};
 use tensor_chain::verdict::Commit;
 use tensor_chain::{CommitError, Height, NodeId, StateRoot, TensorChain, TensorStore};
 use tensor_cluster::api::{
-    AdminError, Applied, Committed, Export, Member, Peer, ReadError, ReplicaStatistics, ReplicaStatus, Role,
+    AdminError, Committed, Export, Member, Peer, ReadError, ReplicaStatistics, ReplicaStatus, Role,
     SessionRequest, SubmitError, Write, WriteResult,
 };
 use tensor_gossip::service::Gossip;
@@ -115,7 +115,7 @@ impl Solo {
     fn commit(&self, Write { changeset, session }: Write) -> WriteResult {
         if let Some(session) = session {
             if session.client >= self.next_client.load(Ordering::SeqCst) {
-                return Err(SubmitError::SessionExpired.into());
+                return Err(SubmitError::SessionExpired);
             }
             if let Some(outcome) = self.sessions.lock().unwrap().get(&session) {
                 return outcome.clone();
@@ -125,10 +125,7 @@ impl Solo {
         let outcome = match self.chain.commit_changeset_detailed(changeset) {
             Ok(Commit { receipt, merges, .. }) => {
                 self.heights.send_replace(receipt.height);
-                Ok(Applied::new(
-                    Committed { height: receipt.height, block_hash: receipt.hash, log_index },
-                    merges,
-                ))
+                Ok(Committed { height: receipt.height, block_hash: receipt.hash, log_index, merges })
             }
             Err(CommitError::Refused(refusal)) => Err(refusal.into()),
             Err(other) => panic!("{other}"),
@@ -149,30 +146,22 @@ pub fn peer(http_address: &str) -> Peer {
 }
 
 impl Upstream for Solo {
-    fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>> {
-        self.submit_detailed(write).map(|result| Ok(result?.committed)).boxed()
-    }
-
-    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>> {
-        join_all(writes.into_iter().map(|write| self.submit(write))).boxed()
-    }
-
-    fn submit_detailed(&self, write: Write) -> BoxFuture<'_, WriteResult> {
+    fn submit(&self, write: Write) -> BoxFuture<'_, WriteResult> {
         let mood = self.mood();
         self.submissions.send_modify(|count| *count += 1);
         let outcome = match mood {
             Mood::Leads => self.commit(write),
-            Mood::Follows(leader) => Err(SubmitError::NotLeader { leader: Some(leader) }.into()),
-            Mood::Leaderless => Err(SubmitError::NotLeader { leader: None }.into()),
-            Mood::Forgets => self.commit(write).and(Err(SubmitError::Unknown.into())),
-            Mood::Busy => Err(SubmitError::Busy.into()),
+            Mood::Follows(leader) => Err(SubmitError::NotLeader { leader: Some(leader) }),
+            Mood::Leaderless => Err(SubmitError::NotLeader { leader: None }),
+            Mood::Forgets => self.commit(write).and(Err(SubmitError::Unknown)),
+            Mood::Busy => Err(SubmitError::Busy),
             Mood::Hangs => return std::future::pending().boxed(),
         };
         ready(outcome).boxed()
     }
 
-    fn submit_many_detailed(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
-        join_all(writes.into_iter().map(|write| self.submit_detailed(write))).boxed()
+    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
+        join_all(writes.into_iter().map(|write| self.submit(write))).boxed()
     }
 
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>> {

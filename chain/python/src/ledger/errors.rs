@@ -6,6 +6,7 @@ use pyo3::exceptions::{PyConnectionError, PyOSError, PyPermissionError, PyRuntim
 use pyo3::{PyErr, create_exception};
 use tensor_chain::audit::AuditError;
 use tensor_chain::dir::DirError;
+use tensor_chain::verdict::Refusal;
 use tensor_chain::{ChainError, CommitError, Rejection, StoreError, VectorError, codebooks};
 use tensor_client::answers::QueryError;
 use tensor_client::wire::{Problem, Refused};
@@ -109,11 +110,12 @@ fn classify(error: LedgerError) -> PyErr {
             NoCollectionError::new_err(message)
         }
         // Callers catch a `ValueError` if a transaction on a directory began too long ago.
-        (LedgerError::Commit(CommitError::Refused(refusal)), _)
-            if !matches!(refusal.to_rejection(), Rejection::Conflict { .. }) =>
-        {
-            invalid(message)
-        }
+        (
+            LedgerError::Commit(CommitError::Refused(Refusal::Rejected(
+                Rejection::BeginTooOld { .. } | Rejection::BeginAboveTip { .. },
+            ))),
+            _,
+        ) => invalid(message),
         (_, Kind::Conflict) => ConflictError::new_err(message),
         (_, Kind::Condition | Kind::Invalid) => invalid(message),
         (_, Kind::Denied) => PyPermissionError::new_err(message),

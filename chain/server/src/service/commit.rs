@@ -9,7 +9,7 @@ use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
 use tensor_chain::{CODEBOOK_KEY, Changeset, Operation, Parameters};
 use tensor_client::wire::{self, CRDT_CHECKPOINT_KEY, Kind, Problem};
-use tensor_cluster::api::{Applied, SessionRequest, SubmitError, Write, WriteError, WriteResult};
+use tensor_cluster::api::{Committed, SessionRequest, SubmitError, Write, WriteResult};
 use tensor_shards::cut::Cut;
 use tensor_shards::driver::{CommitError, Transaction};
 use tensor_shards::map::{ROOT, ShardId};
@@ -27,7 +27,7 @@ const RESERVED: [&str; 3] = [CODEBOOK_KEY, CONTRACT_KEY, CRDT_CHECKPOINT_KEY];
 #[derive(Debug, Clone)]
 pub(crate) struct Written {
     /// Its block in `shard`, and what became of all its additions.
-    pub(crate) applied: Applied,
+    pub(crate) committed: Committed,
     /// The lowest shard that it wrote to. `None` on a cluster without shards.
     pub(crate) shard: Option<ShardId>,
     /// Its id and its shards, if it took two-phase commit.
@@ -35,12 +35,12 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    const fn in_one(applied: Applied, shard: Option<ShardId>) -> Self {
-        Self { applied, shard, across: None }
+    const fn in_one(committed: Committed, shard: Option<ShardId>) -> Self {
+        Self { committed, shard, across: None }
     }
 
     pub(crate) fn into_receipt(self) -> wire::TxCommit {
-        let mut receipt = wire::TxCommit::new(receipt_body(&self.applied), self.shard);
+        let mut receipt = wire::TxCommit::new(receipt_body(&self.committed), self.shard);
         if let Some((id, participants)) = self.across {
             (receipt.id, receipt.participants) = (Some(id), participants);
         }
@@ -49,13 +49,13 @@ impl Written {
 }
 
 /// The part of a receipt that is the same with and without shards.
-pub(crate) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire::Commit {
+pub(crate) fn receipt_body(committed: &Committed) -> wire::Commit {
     let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
-    wire::Commit::new(receipt, merges)
+    wire::Commit::new(receipt, &committed.merges)
 }
 
 /// The ledger's verdict on a write that the request was allowed to make.
-pub(crate) type Verdict = Result<Written, WriteError>;
+pub(crate) type Verdict = Result<Written, SubmitError>;
 
 impl Service {
     /// Submits a write, if the current request may make it. On a sharded cluster, one with a begin height must stay
@@ -89,14 +89,14 @@ impl Service {
         }
         let began = Instant::now();
         let outcome = match self.upstream.forwarder() {
-            Some(forwarder) => Box::pin(forwarder.submit_for_detailed(caller(), vec![write]))
+            Some(forwarder) => Box::pin(forwarder.submit_for(caller(), vec![write]))
                 .await?
                 .pop()
-                .unwrap_or(Err(SubmitError::Unknown.into())),
-            None => self.upstream.submit_detailed(write).await,
+                .unwrap_or(Err(SubmitError::Unknown)),
+            None => self.upstream.submit(write).await,
         };
         self.metrics.committed(&outcome, began);
-        Ok(outcome.map(|applied| Written::in_one(applied, None)))
+        Ok(outcome.map(|committed| Written::in_one(committed, None)))
     }
 
     /// Submits several writes, if the current request may make all of them.
@@ -112,12 +112,14 @@ impl Service {
         let (began, sessions) =
             (Instant::now(), writes.iter().map(|write| write.session).collect::<Vec<_>>());
         let outcomes = match self.upstream.forwarder() {
-            Some(forwarder) => Box::pin(forwarder.submit_for_detailed(caller(), writes)).await?,
-            None => self.upstream.submit_many_detailed(writes).await,
+            Some(forwarder) => Box::pin(forwarder.submit_for(caller(), writes)).await?,
+            None => self.upstream.submit_many(writes).await,
         };
         let result = |(outcome, session): (WriteResult, _)| {
             self.metrics.committed(&outcome, began);
-            outcome.map(|applied| Written::in_one(applied, None)).map_err(|error| of_write(error, session))
+            outcome
+                .map(|committed| Written::in_one(committed, None))
+                .map_err(|error| of_write(error, session))
         };
         Ok(outcomes.into_iter().zip(sessions).map(result).collect())
     }
@@ -177,14 +179,15 @@ impl Service {
         let (outcome, across) = match sharding.driver.commit(caller(), transaction).await {
             Ok(commit) => {
                 let across = commit.id.map(|id| (id.to_string(), commit.participants.into_iter().collect()));
-                let applied = commit.receipts.get(&shard).map(|block| Applied::new(*block, commit.merges));
-                (applied.ok_or(SubmitError::Unknown.into()), across)
+                let committed =
+                    commit.receipts.get(&shard).map(|block| Committed { merges: commit.merges, ..*block });
+                (committed.ok_or(SubmitError::Unknown), across)
             }
             Err(CommitError::Write(error)) => (Err(error), None),
             Err(error) => return Err(error.into()),
         };
         self.metrics.committed(&outcome, began);
-        Ok(outcome.map(|applied| Written { applied, shard: Some(shard), across }))
+        Ok(outcome.map(|committed| Written { committed, shard: Some(shard), across }))
     }
 
     /// Sends each run of writes that stay in their shards at once, and the others one by one. After a write whose
@@ -240,7 +243,7 @@ impl Service {
         let result = |(outcome, session): (WriteResult, _)| {
             self.metrics.committed(&outcome, began);
             outcome
-                .map(|applied| Written::in_one(applied, Some(shard)))
+                .map(|committed| Written::in_one(committed, Some(shard)))
                 .map_err(|error| of_write(error, session))
         };
         match sharding.shards.submit(shard, caller(), writes).await {
@@ -272,7 +275,7 @@ fn authorise(write: &Write) -> Result<(), Refusal> {
 impl From<CommitError> for Refusal {
     fn from(error: CommitError) -> Self {
         Self::from(match error {
-            CommitError::Write(error) => return of_write(error, None),
+            CommitError::Write(error) => return error.into(),
             CommitError::Denied(denied) => return denied.into(),
             CommitError::ForeignToken { .. } => return invalid("begin", error),
             CommitError::Changeset(_) | CommitError::Empty => {

@@ -53,7 +53,7 @@ pub(crate) struct KeyWrite {
 impl KeyWrite {
     /// The entity tag of the value that was written.
     pub(crate) fn tag(&self) -> String {
-        Fingerprint::of_digest(self.changeset.value_digest()).tag(self.written.applied.committed.height)
+        Fingerprint::of_digest(self.changeset.value_digest()).tag(self.written.committed.height)
     }
 }
 

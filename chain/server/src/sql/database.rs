@@ -293,14 +293,10 @@ impl Database for Cluster {
             await_map(&self.service).await?;
             self.service.commit_transaction(Write { changeset, session: None }, begin, 0).await
         };
-        let Written { applied, shard, .. } = as_part_of(&self.node, self.user.write(commit))
+        let Written { committed, shard, .. } = as_part_of(&self.node, self.user.write(commit))
             .await?
             .map_err(|error| errors::of_commit(error, &self.service.upstream.chain()))?;
-        Ok(Receipt {
-            height: applied.committed.height.0,
-            hash: applied.committed.block_hash.to_string(),
-            shard,
-        })
+        Ok(Receipt { height: committed.height.0, hash: committed.block_hash.to_string(), shard })
     }
 
     async fn report(&self, shard: u16, report: Report) -> Result<Vec<Row>> {

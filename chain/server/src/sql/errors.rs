@@ -1,10 +1,10 @@
 //! The SQLSTATE of an API error.
 
 use tensor_client::wire::{Problem, Refused};
-use tensor_cluster::api::{SubmitError, WriteError};
+use tensor_cluster::api::SubmitError;
 use tensor_sql::{Error, SqlState};
 
-use crate::service::refusal::{Refusal, of_write};
+use crate::service::refusal::Refusal;
 
 const RUN_AGAIN: &str = "Nothing was written. Run the transaction again.";
 
@@ -65,10 +65,9 @@ fn classify(problem: &Problem) -> (SqlState, Option<&'static str>) {
 }
 
 /// The ledger's verdicts keep the codes that they have on an embedded chain.
-pub(super) fn of_commit(error: WriteError, chain: &tensor_chain::TensorChain) -> Error {
+pub(super) fn of_commit(error: SubmitError, chain: &tensor_chain::TensorChain) -> Error {
     match error {
-        WriteError::Refused(refusal) => Error::of_refusal(refusal, chain),
-        WriteError::Submit(SubmitError::Rejected(rejection)) => Error::of_refusal(rejection.into(), chain),
-        other => of_write(other, None).into(),
+        SubmitError::Refused(refusal) => Error::of_refusal(refusal, chain),
+        other => Refusal::from(other).into(),
     }
 }

@@ -18,8 +18,8 @@ use futures_util::future::BoxFuture;
 use tensor_chain::{Height, NodeId, Parameters, TensorChain};
 use tensor_client::wire::TicketInfo;
 use tensor_cluster::api::{
-    AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
-    Write, WriteResult,
+    AdminError, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write,
+    WriteResult,
 };
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::{Caller, Forwarder};
@@ -36,22 +36,11 @@ pub use self::token_store::TokenStore;
 /// The ledger that serves reads and writes.
 pub trait Upstream: Send + Sync + 'static {
     /// Commits a write. `Ok` means that it is durable.
-    fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>>;
+    fn submit(&self, write: Write) -> BoxFuture<'_, WriteResult>;
 
     /// Commits several writes and returns one result for each, in order. Writes to the same keys are applied
     /// in that order.
-    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>>;
-
-    /// Like [`submit_many`](Self::submit_many), with how additions merged and with refusals in full. The default
-    /// knows only what that call reports.
-    fn submit_many_detailed(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
-        Box::pin(async { self.submit_many(writes).await.into_iter().map(detailed).collect() })
-    }
-
-    /// Like [`submit_many_detailed`](Self::submit_many_detailed), for one write.
-    fn submit_detailed(&self, write: Write) -> BoxFuture<'_, WriteResult> {
-        Box::pin(async { detailed(self.submit(write).await) })
-    }
+    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>>;
 
     /// Opens a session and returns its client id.
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>>;
@@ -192,10 +181,6 @@ impl Sharding {
             shards,
         }
     }
-}
-
-fn detailed(result: Result<Committed, SubmitError>) -> WriteResult {
-    Ok(result?.into())
 }
 
 /// An admin operation.

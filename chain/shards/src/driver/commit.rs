@@ -7,7 +7,7 @@ use futures_util::future::FutureExt;
 use tensor_chain::Rejection;
 use tensor_chain::replicated::two_phase::{AbortCause, Decision, Outcome, Part, StepOutcome, Tx, TxId};
 use tensor_chain::verdict::Refusal;
-use tensor_cluster::api::{Committed, SessionRequest, SubmitError, Write, WriteError};
+use tensor_cluster::api::{Committed, SessionRequest, SubmitError, Write};
 use tensor_cluster::forward::Caller;
 use tokio::time::{Instant, sleep};
 
@@ -72,9 +72,9 @@ impl Driver {
             Part::Write(changeset) => {
                 let mut results =
                     self.0.shards.submit(shard, caller, vec![Write { changeset, session }]).await?;
-                let applied = results.pop().ok_or(SubmitError::Unknown)??;
-                commit.receipts.insert(shard, applied.committed);
-                commit.merges = applied.merges;
+                let committed = results.pop().ok_or(SubmitError::Unknown)??;
+                commit.merges.clone_from(&committed.merges);
+                commit.receipts.insert(shard, committed);
             }
             reads => match self.ask(shard, &Request::CheckReads(reads), self.step_timeout()).await {
                 Ok(None) => {}
@@ -182,12 +182,11 @@ impl Driver {
 fn decision(tx: &Tx, votes: &Result<Votes, CommitError>) -> Result<Decision, CommitError> {
     match votes {
         Ok(votes) => Ok(Decision::Commit { votes: votes.keys().copied().collect() }),
-        Err(CommitError::Write(WriteError::Refused(refusal))) => Ok(Decision::Abort(refusal.clone())),
+        Err(CommitError::Write(SubmitError::Refused(refusal))) => Ok(Decision::Abort(refusal.clone())),
         // An abort would be recorded in a session that is not the caller's. Recovery frees what was prepared.
-        Err(
-            error @ (CommitError::Denied(_)
-            | CommitError::Write(WriteError::Submit(SubmitError::SessionExpired))),
-        ) => Err(error.clone()),
+        Err(error @ (CommitError::Denied(_) | CommitError::Write(SubmitError::SessionExpired))) => {
+            Err(error.clone())
+        }
         Err(error) => {
             tracing::debug!(tx = %tx.id, %error, "a shard did not vote");
             Ok(Decision::Abort(Refusal::Aborted(AbortCause::Abandoned)))
@@ -202,17 +201,22 @@ fn refused(refusal: Refusal) -> CommitError {
         Refusal::Aborted(AbortCause::SequenceTooOld { oldest }) => {
             SubmitError::SequenceTooOld { oldest }.into()
         }
-        Refusal::Aborted(AbortCause::SequenceReused) => SubmitError::SEQUENCE_REUSED.into(),
-        refusal => WriteError::Refused(refusal).into(),
+        Refusal::Aborted(AbortCause::SequenceReused) => SubmitError::SequenceReused.into(),
+        refusal => SubmitError::Refused(refusal).into(),
     }
 }
 
 /// A full disk needs an operator, so it is reported in place of the abort that it causes.
 const fn is_disk_full(error: &CommitError) -> bool {
-    matches!(error, CommitError::Write(WriteError::Submit(SubmitError::DiskFull { .. })))
+    matches!(error, CommitError::Write(SubmitError::DiskFull { .. }))
 }
 
-const fn receipt(outcome: &Outcome) -> Option<Committed> {
-    let &Outcome::Committed { receipt, log_index, .. } = outcome else { return None };
-    Some(Committed { height: receipt.height, block_hash: receipt.hash, log_index })
+fn receipt(outcome: &Outcome) -> Option<Committed> {
+    let Outcome::Committed { receipt, log_index, merges, .. } = outcome else { return None };
+    Some(Committed {
+        height: receipt.height,
+        block_hash: receipt.hash,
+        log_index: *log_index,
+        merges: merges.clone(),
+    })
 }

@@ -15,7 +15,7 @@ use tensor_chain::addition::Merge;
 use tensor_chain::replicated::RESTARTS;
 use tensor_chain::replicated::two_phase::{AbortCause, Outcome, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::verdict::Refusal;
-use tensor_cluster::api::WriteError;
+use tensor_cluster::api::SubmitError;
 use tensor_cluster::forward::Caller;
 use tokio::time::{Instant, sleep_until};
 
@@ -143,7 +143,7 @@ impl<'d> Locking<'d> {
             StepOutcome::Prepared { merges } | StepOutcome::Ended(Outcome::Committed { merges, .. }) => {
                 Ok(Vote::Yes(merges))
             }
-            StepOutcome::Ended(Outcome::Aborted(refusal)) => Err(WriteError::Refused(refusal).into()),
+            StepOutcome::Ended(Outcome::Aborted(refusal)) => Err(SubmitError::Refused(refusal).into()),
             StepOutcome::Blocked { holders } => {
                 self.driver.0.contention.note(self.parts);
                 Ok(Vote::BlockedBy(holders))
@@ -174,5 +174,5 @@ impl Driver {
 }
 
 pub(super) fn aborted(cause: AbortCause) -> CommitError {
-    WriteError::Refused(Refusal::Aborted(cause)).into()
+    SubmitError::Refused(Refusal::Aborted(cause)).into()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tensor_chain::replicated::two_phase::{AbortCause, PendingState};
 use tensor_chain::verdict::Refusal;
-use tensor_cluster::api::{SubmitError, WriteError};
+use tensor_cluster::api::SubmitError;
 use tensor_cluster::histogram::{Distribution, Histogram};
 
 use super::{Commit, CommitError, Driver};
@@ -80,10 +80,10 @@ impl Counters {
     pub(super) fn record(&self, result: &Result<Commit, CommitError>, took: Duration) {
         match result {
             Ok(_) => self.commit_time.took(took),
-            Err(CommitError::Write(WriteError::Submit(SubmitError::Unknown))) => bump(&self.unknown),
+            Err(CommitError::Write(SubmitError::Unknown)) => bump(&self.unknown),
             Err(_) => bump(&self.aborted),
         }
-        if let Err(CommitError::Write(WriteError::Refused(Refusal::Aborted(cause)))) = result {
+        if let Err(CommitError::Write(SubmitError::Refused(Refusal::Aborted(cause)))) = result {
             match cause {
                 AbortCause::Deadlock => bump(&self.deadlocks),
                 AbortCause::LockTimeout => bump(&self.lock_timeouts),

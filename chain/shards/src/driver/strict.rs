@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tensor_chain::encoding::Encode;
 use tensor_chain::replicated::two_phase::{Part, Tx};
-use tensor_cluster::api::{SubmitError, WriteError};
+use tensor_cluster::api::SubmitError;
 use tensor_cluster::forward::Caller;
 use tokio::time::{Instant, sleep_until};
 
@@ -111,7 +111,7 @@ impl Driver {
 
 fn cut_error(error: CommitError) -> CutError {
     match error {
-        CommitError::Write(WriteError::Submit(SubmitError::DiskFull { used_percent, limit_percent })) => {
+        CommitError::Write(SubmitError::DiskFull { used_percent, limit_percent }) => {
             CutError::DiskFull { used_percent, limit_percent }
         }
         _ => CutError::NotLocked,

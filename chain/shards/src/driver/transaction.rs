@@ -6,7 +6,7 @@ use tensor_chain::addition::{Merge, Step};
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::two_phase::{Part, TxId};
 use tensor_chain::{CODEBOOK_KEY, Changeset, ChangesetError, check_import_keys};
-use tensor_cluster::api::{Committed, SessionRequest, SubmitError, WriteError};
+use tensor_cluster::api::{Committed, SessionRequest, SubmitError};
 use tensor_cluster::forward::Denied;
 use tensor_kernels::DeltaVector;
 
@@ -44,7 +44,7 @@ pub struct Commit {
     /// Where it is in the lowest participant. With [`all_receipts`](Transaction::all_receipts), also in every other
     /// that responded in time. Empty if it only read one shard.
     pub receipts: BTreeMap<ShardId, Committed>,
-    /// One for each addition, in order.
+    /// One for each addition in any shard, in order.
     pub merges: Vec<Merge>,
 }
 
@@ -54,7 +54,7 @@ pub struct Commit {
 pub enum CommitError {
     /// As for a write to one shard. Only after [`SubmitError::Unknown`] may the transaction have committed.
     #[error(transparent)]
-    Write(#[from] WriteError),
+    Write(#[from] SubmitError),
     /// A leader did not accept the caller.
     #[error(transparent)]
     Denied(#[from] Denied),
@@ -77,12 +77,6 @@ pub enum CommitError {
     /// A shard refused a step as a violation of the protocol.
     #[error("two-phase commit failed: {0}")]
     Protocol(String),
-}
-
-impl From<SubmitError> for CommitError {
-    fn from(error: SubmitError) -> Self {
-        Self::Write(error.into())
-    }
 }
 
 /// A transaction's parts.
@@ -111,7 +105,7 @@ impl Transaction {
             Step::Write(operation) => (step.key(), Some(operation)),
             _ => (step.key(), None),
         });
-        check_import_keys(operations, self.delta.is_some()).map_err(WriteError::from)?;
+        check_import_keys(operations, self.delta.is_some()).map_err(SubmitError::from)?;
         let is_everywhere = |step: &Step| match step {
             Step::Write(operation) => operation.is_for_all_shards(),
             _ => [CODEBOOK_KEY, CONTRACT_KEY].contains(&step.key()),

@@ -9,7 +9,7 @@ use tensor_chain::Changeset;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::two_phase::{Step, StepOutcome};
 use tensor_chain::verdict::Refusal;
-use tensor_cluster::api::{SessionRequest, SubmitError, Write, WriteError, WriteResult};
+use tensor_cluster::api::{SessionRequest, SubmitError, Write, WriteResult, undecided};
 use tensor_cluster::forward::{Caller, Denied, LEADER_WAIT};
 use tokio::time::{Instant, sleep};
 
@@ -24,7 +24,7 @@ const NO_LEADER: SubmitError = SubmitError::NotLeader { leader: None };
 const LOSSES_BEFORE_TURN: u32 = 2;
 
 impl Shards {
-    /// Like [`Forwarder::submit_for_detailed`](tensor_cluster::forward::Forwarder::submit_for_detailed), for any shard.
+    /// Like [`Forwarder::submit_for`](tensor_cluster::forward::Forwarder::submit_for), for any shard.
     /// All keys must belong to that shard.
     ///
     /// A write that meets a lock waits and is tried again. After [`lock_wait`](super::ShardsConfig::lock_wait) it
@@ -40,7 +40,7 @@ impl Shards {
     ) -> Result<Vec<WriteResult>, Denied> {
         let caller = match self.admit(shard, caller).await? {
             Ok(caller) => caller,
-            Err(error) => return Ok(vec![Err(error.into()); writes.len()]),
+            Err(error) => return Ok(vec![Err(error); writes.len()]),
         };
         let mut results = Vec::with_capacity(writes.len());
         while results.len() < writes.len() {
@@ -50,11 +50,11 @@ impl Shards {
                     let failure = run.iter().find_map(undecided).cloned();
                     results.append(&mut run);
                     if let Some(error) = failure {
-                        results.resize(writes.len(), Err(error.into()));
+                        results.resize(writes.len(), Err(error));
                     }
                 }
                 Err(Denied) if results.is_empty() => return Err(Denied),
-                Err(Denied) => results.resize(writes.len(), Err(SubmitError::Retry.into())),
+                Err(Denied) => results.resize(writes.len(), Err(SubmitError::Retry)),
             }
         }
         Ok(results)
@@ -151,13 +151,13 @@ impl Shards {
         writes: &[Write],
     ) -> Result<Vec<WriteResult>, Denied> {
         let deadline = Instant::now() + self.0.config.lock_wait;
-        let mut results = vec![Err(SubmitError::Busy.into()); writes.len()];
+        let mut results = vec![Err(SubmitError::Busy); writes.len()];
         let mut open = Vec::with_capacity(writes.len());
         for (place, write) in writes.iter().enumerate() {
             match self.check_session(write.session.filter(|_| shard != ROOT)).await {
                 Ok(()) => open.push(place),
-                Err(error @ SubmitError::SessionExpired) => results[place] = Err(error.into()),
-                Err(error) => return Ok(vec![Err(error.into()); writes.len()]),
+                Err(error @ SubmitError::SessionExpired) => results[place] = Err(error),
+                Err(error) => return Ok(vec![Err(error); writes.len()]),
             }
         }
         let (mut losses, mut _turn) = (0, None);
@@ -166,11 +166,11 @@ impl Shards {
             let outcomes = match self.send_writes(shard, caller, attempt).await {
                 Ok(outcomes) => outcomes,
                 Err(Denied) if open.len() == writes.len() => return Err(Denied),
-                Err(Denied) => vec![Err(SubmitError::Retry.into()); open.len()],
+                Err(Denied) => vec![Err(SubmitError::Retry); open.len()],
             };
             for (place, outcome) in std::mem::take(&mut open).into_iter().zip(outcomes) {
                 match outcome {
-                    Err(WriteError::Refused(Refusal::Locked { .. })) => open.push(place),
+                    Err(SubmitError::Refused(Refusal::Locked { .. })) => open.push(place),
                     outcome => results[place] = outcome,
                 }
             }
@@ -199,7 +199,7 @@ impl Shards {
         while !writes.is_empty() {
             if let Some(local) = self.serving(shard) {
                 // Only shard 0 denies, and it is served from the first write on.
-                results.append(&mut Box::pin(local.submit_for_detailed(caller, writes)).await?);
+                results.append(&mut Box::pin(local.submit_for(caller, writes)).await?);
                 break;
             }
             let mut error = SubmitError::Retry;
@@ -217,8 +217,7 @@ impl Shards {
                 error = failure;
             }
             if error != SubmitError::Retry || !pause_for_retry(began).await {
-                results
-                    .resize(count, Err(if error == SubmitError::Retry { NO_LEADER } else { error }.into()));
+                results.resize(count, Err(if error == SubmitError::Retry { NO_LEADER } else { error }));
                 break;
             }
         }
@@ -249,10 +248,6 @@ fn independent_prefix<'w>(writes: &'w [Write]) -> usize {
         .map(|write| &write.changeset)
         .position(|changeset| !is_independent(changeset))
         .unwrap_or(writes.len())
-}
-
-fn undecided(result: &WriteResult) -> Option<&SubmitError> {
-    result.as_ref().err()?.undecided()
 }
 
 const fn suspects_leader(error: &SubmitError) -> bool {

@@ -11,7 +11,7 @@ use tensor_chain::replicated::two_phase::{AbortCause, Decision, Part, Step, Step
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{CODEBOOK_KEY, Height, Operation, Rejection};
 use tensor_cluster::Replica;
-use tensor_cluster::api::{SessionRequest, SubmitError, WriteError};
+use tensor_cluster::api::{SessionRequest, SubmitError};
 use tensor_cluster::forward::Caller;
 use tensor_kernels::{DeltaVector, SparseVec};
 use tensor_shards::cut::{Cut, CutError};
@@ -43,7 +43,7 @@ fn part(key: &str, value: &str) -> Part {
 
 fn refusal(result: Result<Commit, CommitError>) -> Refusal {
     match result {
-        Err(CommitError::Write(WriteError::Refused(refusal))) => refusal,
+        Err(CommitError::Write(SubmitError::Refused(refusal))) => refusal,
         other => panic!("not refused: {other:?}"),
     }
 }
@@ -99,7 +99,7 @@ async fn a_transaction_commits_once_in_all_shards_or_in_none() {
 
     let mut reused = writes([put(&a, "2"), put(&b, "2")]);
     reused.session = session;
-    assert_eq!(other.commit(reused).await, Err(SubmitError::SEQUENCE_REUSED.into()));
+    assert_eq!(other.commit(reused).await, Err(SubmitError::SequenceReused.into()));
     let absent = cluster.key("absent", 2);
     let update = Operation::Update { key: absent.clone(), data: Vec::new() };
     let failed = other.commit(writes([put(&a, "3"), update.into()])).await;

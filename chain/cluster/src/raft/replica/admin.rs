@@ -60,7 +60,7 @@ impl Replica {
         if let Some(joining) = &self.inner.joining
             && self.members().await?.is_empty()
         {
-            let failed = |error| AdminError::TicketFailed {
+            let failed = |error| AdminError::InitFailed {
                 reason: format!("cannot remove the file `JOINING`: {error}"),
             };
             joining.end(self.raft()).await.map_err(failed)?;

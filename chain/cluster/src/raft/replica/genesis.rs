@@ -122,7 +122,7 @@ impl Replica {
     /// Discards the parameters of an earlier attempt that did not initialize Raft.
     pub(super) async fn discard_unused_parameters(&self) -> Result<(), AdminError> {
         if self.inner.genesis.get().is_some() && self.members().await?.is_empty() {
-            self.inner.genesis.clear().map_err(|error| AdminError::TicketFailed {
+            self.inner.genesis.clear().map_err(|error| AdminError::InitFailed {
                 reason: format!("cannot discard the parameters of an earlier attempt: {error}"),
             })?;
         }

@@ -199,7 +199,7 @@ impl Replica {
     /// exactly once.
     ///
     /// # Errors
-    /// As [`submit_detailed`](Self::submit_detailed).
+    /// As [`submit`](Self::submit).
     pub async fn open_session(&self) -> Result<u64, SubmitError> {
         self.check_room()?;
         if !self.inner.chain.has_begun() {

@@ -68,7 +68,7 @@ impl Replica {
     /// full disk or queue refuses only a Prepare: the other steps release locks.
     ///
     /// # Errors
-    /// As [`submit_detailed`](Self::submit_detailed). [`BadStamp`](StepOutcome::BadStamp) is reported as
+    /// As [`submit`](Self::submit). [`BadStamp`](StepOutcome::BadStamp) is reported as
     /// [`Retry`](SubmitError::Retry).
     pub async fn propose(&self, step: Step) -> Result<StepOutcome, SubmitError> {
         self.check_is_leader()?;

@@ -164,10 +164,7 @@ impl Versions {
         if version >= cluster {
             return Ok(changing);
         }
-        let reason = format!(
-            "node {node} supports only cluster version {version}, and this cluster has version {cluster}: upgrade the node"
-        );
-        Err(AdminError::TicketFailed { reason })
+        Err(AdminError::NodeTooOld { node, supported: version, cluster })
     }
 
     /// Confirms that this node leads, and waits until it has applied all that is committed.

@@ -20,22 +20,22 @@ impl Replica {
     ///
     /// # Errors
     /// See [`SubmitError`] for whether the write may have been applied.
-    pub async fn submit_detailed(&self, write: Write) -> WriteResult {
-        self.submit_many_detailed(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown.into()))
+    pub async fn submit(&self, write: Write) -> WriteResult {
+        self.submit_many(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown))
     }
 
     /// Replicates and applies several writes, and returns one result for each, in order. Writes to the same
     /// keys are applied in that order. If one fails without a verdict, no later one is applied, so they can
     /// be retried in order.
-    pub async fn submit_many_detailed(&self, mut writes: Vec<Write>) -> Vec<WriteResult> {
+    pub async fn submit_many(&self, mut writes: Vec<Write>) -> Vec<WriteResult> {
         let version = match self.check_room().and(self.version_for(&writes).await) {
             Ok(version) => version,
-            Err(error) => return vec![Err(error.into()); writes.len()],
+            Err(error) => return vec![Err(error); writes.len()],
         };
         if let Some(admits) = self.inner.admits.get()
             && !writes.iter().all(|write| admits(&self.inner.chain, &write.changeset))
         {
-            return vec![Err(SubmitError::Retry.into()); writes.len()];
+            return vec![Err(SubmitError::Retry); writes.len()];
         }
         let mut refusals = Vec::with_capacity(writes.len());
         writes.retain(|write| {
@@ -53,9 +53,9 @@ impl Replica {
                 None => match waiting.next().unwrap_or(Err(SubmitError::Unknown)) {
                     Ok(result) => match timeout_at(deadline, result).await {
                         Ok(Ok(result)) => result,
-                        _ => Err(SubmitError::Unknown.into()),
+                        _ => Err(SubmitError::Unknown),
                     },
-                    Err(error) => Err(error.into()),
+                    Err(error) => Err(error),
                 },
             });
         }

@@ -1,6 +1,5 @@
 //! Why an addition is refused.
 
-use crate::model::rejection::{ConflictCause, Rejection};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 
@@ -54,20 +53,6 @@ impl Fault {
             | Self::NotAVector { key }
             | Self::Dimension { key, .. }
             | Self::Overflow { key } => key,
-        }
-    }
-
-    /// The nearest [`Rejection`], for calls that know no additions.
-    #[must_use]
-    pub fn to_rejection(&self) -> Rejection {
-        match *self {
-            Self::Conflict { with, similarity, .. } => {
-                Rejection::Conflict { cause: ConflictCause::Delta { similarity }, with }
-            }
-            Self::Dimension { got, expected, .. } => Rejection::DeltaDimension { got, expected },
-            Self::NotAVector { ref key } | Self::Overflow { ref key } => {
-                Rejection::LongValueDiffers { key: key.clone() }
-            }
         }
     }
 }

@@ -53,9 +53,8 @@ impl ReplicatedChain {
             if let Some(missing) = incoming.missing()? {
                 return Ok(Some(missing));
             }
-            let base = incoming
-                .open()
-                .ok_or_else(|| ChainError::refusal(&incoming.path(), "cannot be read back"))?;
+            let base =
+                incoming.open().ok_or_else(|| ChainError::unfit(&incoming.path(), "cannot be read back"))?;
             // A node that fell behind for lack of space needs their room. Its own base has replaced them.
             store.files()?.remove_segments_below(base.block.offset)?;
             lower = Some(base);

@@ -76,7 +76,7 @@ impl IncomingBase {
         let path = self.path();
         if bytes.is_empty() {
             drop(fs::remove_file(&path));
-            return Err(ChainError::refusal(&path, "a member has sent a damaged base"));
+            return Err(ChainError::unfit(&path, "a member has sent a damaged base"));
         }
         let append = || OpenOptions::new().append(true).create(true).open(&path)?.write_all(bytes);
         Ok(append().map_err(|error| LogError::io(&path, error))?)
@@ -110,7 +110,7 @@ impl IncomingBase {
             Base::path_in(&self.dir, self.horizon.height),
         );
         self.check(
-            &self.open().ok_or_else(|| ChainError::refusal(&self.path(), "is not the horizon's base"))?,
+            &self.open().ok_or_else(|| ChainError::unfit(&self.path(), "is not the horizon's base"))?,
         )?;
         dir.raise_format(SEGMENTS_FORMAT).map_err(StoreError::from)?;
         if !to.exists() {

@@ -13,7 +13,7 @@ const FIRST: [f32; 4] = [3.0, 1.0, 0.0, 0.0];
 
 /// Commits in as few blocks as possible.
 fn commit_all(chain: &TensorChain, changesets: &[Changeset]) -> Vec<Result<Vec<Merge>, Refusal>> {
-    let outcomes = chain.commit_changesets_detailed(changesets).unwrap();
+    let outcomes = chain.commit_changesets(changesets).unwrap();
     outcomes.into_iter().map(|outcome| outcome.map(|commit| commit.merges).map_err(refusal)).collect()
 }
 

@@ -11,8 +11,8 @@ use tensor_chain::replicated::two_phase::{
     AbortCause, Decision, MAX_FORGOTTEN, Outcome, Part, ShardId, Step, StepOutcome, Tx, TxId,
 };
 use tensor_chain::replicated::{
-    ControlEntry, ControlOutcome, DetailedOutcome, LogEntry, LogPosition, ReplicatedChain, SHARDS,
-    SessionRequest, Write,
+    ControlEntry, ControlOutcome, LogEntry, LogPosition, ReplicatedChain, ReplicatedEntry, SHARDS,
+    SessionRequest, Write, WriteOutcome,
 };
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{Changeset, Height, Identity, Operation, TensorStore};
@@ -82,13 +82,13 @@ impl Shard {
         self.end(tx, Decision::Abort(AbortCause::Abandoned.into()))
     }
 
-    fn write_in(&self, session: Option<SessionRequest>, changeset: Changeset) -> DetailedOutcome {
+    fn write_in(&self, session: Option<SessionRequest>, changeset: Changeset) -> WriteOutcome {
         let batch = self.node.propose(vec![Write { changeset, session }], 0).unwrap().unwrap();
-        self.node.apply_detailed(self.next(), &batch).unwrap().remove(0)
+        crate::replicated::outcomes(&self.node, self.next().index, &ReplicatedEntry::Batch(batch)).remove(0)
     }
 
     fn write(&self, changeset: Changeset) -> Option<Refusal> {
-        self.write_in(None, changeset).refusal
+        refusal_of(&self.write_in(None, changeset))
     }
 
     fn get(&self, key: &str) -> Option<String> {

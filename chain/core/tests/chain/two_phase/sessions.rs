@@ -31,9 +31,9 @@ fn ids_ascend_whatever_the_offsets_and_only_other_shards_adopt_them() {
     let write = |shard: &Shard, client| {
         shard.write_in(Some(SessionRequest { client, sequence: 1 }), single(put("k", "")))
     };
-    assert_eq!(write(&first, ids[3] + 1).outcome, WriteOutcome::SessionExpired);
+    assert_eq!(write(&first, ids[3] + 1), WriteOutcome::SessionExpired);
     let adopted = write(&second, ids[0]);
-    assert!(matches!(adopted.outcome, WriteOutcome::Committed { .. }), "{adopted:?}");
+    assert!(matches!(adopted, WriteOutcome::Committed { .. }), "{adopted:?}");
     assert_eq!(write(&second, ids[0]), adopted);
 }
 
@@ -65,7 +65,7 @@ fn a_locked_write_keeps_its_sequence_number_and_a_retry_is_answered_despite_a_lo
     let session = Some(SessionRequest { client: open_session(&shard, 0), sequence: 1 });
     let write = || shard.write_in(session, single(put("k", "plain")));
     shard.prepare(&tx(1), writes("k", "first"));
-    assert_eq!(write().refusal, locked(Some("k")));
+    assert_eq!(refusal_of(&write()), locked(Some("k")));
     shard.commit(&tx(1));
     let committed = write();
     assert_eq!(shard.get("k").as_deref(), Some("plain"));

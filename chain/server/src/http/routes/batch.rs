@@ -204,7 +204,7 @@ pub(super) async fn batches(
         };
         let shard = outcome.as_ref().ok().and_then(|written| written.shard);
         let outcome = match outcome {
-            Ok(written) => CommitOutcome::Durable(receipt_body(&written.applied)),
+            Ok(written) => CommitOutcome::Durable(receipt_body(&written.committed)),
             Err(Refusal { problem: problem @ Problem::DeltaConflict { .. }, .. })
                 if explained < MAX_EXPLAINED =>
             {

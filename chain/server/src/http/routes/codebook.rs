@@ -15,7 +15,6 @@ use super::search::as_of;
 use crate::http::body::Json;
 use crate::http::dispatch::Named;
 use crate::http::request::Params;
-use crate::service::commit::receipt_body;
 use crate::service::ledger::calls::{self, Question};
 use crate::service::ledger::train_here;
 use crate::service::refusal::{Refusal, invalid};
@@ -117,7 +116,7 @@ async fn commit(service: &Service, file: wire::CodebookFile) -> Result<wire::Ins
     service.read_point(Consistency::Linearizable).await?;
     let (changeset, next) = service.look_up(move |chain| Ok(chain.codebook_changeset(&codebook))).await??;
     let written = service.commit_changeset(changeset, None).await?;
-    Ok(wire::Installed::new(receipt_body(&written.applied).receipt, next.epoch()))
+    Ok(wire::Installed::new(written.block(), next.epoch()))
 }
 
 #[derive(Debug, Deserialize)]

@@ -8,7 +8,7 @@ use tensor_chain::contract::RecordFault;
 use tensor_chain::{Changeset, TensorChain, verdict};
 use tensor_client::answers::{self, QueryError};
 use tensor_client::wire::{self, Problem};
-use tensor_cluster::api::{Write, WriteError};
+use tensor_cluster::api::{SubmitError, Write};
 
 use super::kv;
 use super::search::{ReadParams, as_of};
@@ -70,7 +70,7 @@ async fn change(
         let changeset = service.look_up(move |chain| Ok(edit(chain))).await??;
         match service.commit(Write { changeset, session: None }).await? {
             Ok(written) => return Ok(kv::receipt(written)),
-            Err(WriteError::Refused(verdict::Refusal::ContractRecord(RecordFault::Epoch { .. }))) => {}
+            Err(SubmitError::Refused(verdict::Refusal::ContractRecord(RecordFault::Epoch { .. }))) => {}
             Err(error) => return Err(of_write(error, None)),
         }
     }

@@ -134,7 +134,7 @@ async fn has_history(sharding: &Sharding, key: &str, from: u64) -> Result<Option
 /// Deletes a key from shard 0, and returns it.
 async fn delete(sharding: &Sharding, key: String) -> Result<String, Refusal> {
     let changeset = Changeset::single(Operation::Delete { key: key.clone() }).map_err(failed)?;
-    let deleted = sharding.shards.root().submit_detailed(Write { changeset, session: None }).await;
+    let deleted = sharding.shards.root().submit(Write { changeset, session: None }).await;
     deleted.map(|_| key).map_err(|error| of_write(error, None))
 }
 

@@ -174,7 +174,7 @@ pub(super) async fn cas(
 
 /// The response that says where a write went, and how its additions merged.
 pub(super) fn receipt(written: Written) -> Response {
-    let committed = &written.applied.committed;
+    let committed = &written.committed;
     let headers = [(HEIGHT, committed.height.0), (LOG_INDEX, committed.log_index)];
     let (shard, body) = (written.shard, written.into_receipt());
     (headers, shard.map(|shard| [(wire::SHARD_HEADER, u64::from(shard))]), axum::Json(body)).into_response()

@@ -30,7 +30,7 @@ use tensor_chain::addition::{Fault, Merge};
 use tensor_chain::contract::ContractStats;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{ConflictCause, Rejection};
-use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, WriteError, WriteResult};
+use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, SubmitError, WriteResult};
 use tensor_cluster::histogram::{Distribution, Histogram};
 use tensor_gossip::service::Gossip;
 use tensor_kernels::{Fallback, Isa};
@@ -144,17 +144,17 @@ impl Metrics {
     /// Records how a commit ended, and how long it took.
     pub(crate) fn committed(&self, result: &WriteResult, began: Instant) {
         let class = match result {
-            Ok(applied) => {
-                for merge in &applied.merges {
+            Ok(committed) => {
+                for merge in &committed.merges {
                     self.merges.get_or_create(&ClassLabels { class: merge.name() }).inc();
                 }
                 return self.commits.took(began.elapsed());
             }
-            Err(WriteError::Refused(Refusal::Rejected(Rejection::Conflict { cause, .. }))) => match cause {
+            Err(SubmitError::Refused(Refusal::Rejected(Rejection::Conflict { cause, .. }))) => match cause {
                 ConflictCause::Key { .. } => "key",
                 ConflictCause::Delta { .. } => "delta",
             },
-            Err(WriteError::Refused(Refusal::Addition(Fault::Conflict { .. }))) => "addition",
+            Err(SubmitError::Refused(Refusal::Addition(Fault::Conflict { .. }))) => "addition",
             Err(_) => return,
         };
         self.conflicts.get_or_create(&ClassLabels { class }).inc();

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::{ChainError, ConflictCause, MissingHistory, Rejection, TransactionFailure, verdict};
 use tensor_client::text::Data;
-use tensor_client::wire::{BatchError, Leader, Problem, Refused};
-use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError, WriteError};
+use tensor_client::wire::{BatchError, Leader, Problem, Refused, SEQUENCE_HEADER};
+use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError};
 use tensor_cluster::forward::Denied;
 
 /// Why a request failed, on its way to the client.
@@ -81,28 +81,24 @@ impl From<SubmitError> for Refusal {
             SubmitError::DiskFull { used_percent, limit_percent } => {
                 Problem::DiskFull { used_percent, limit_percent }
             }
-            SubmitError::Rejected(rejection) => return rejection.into(),
+            SubmitError::Refused(refusal) => return refusal.into(),
             SubmitError::SessionExpired => Problem::SessionExpired,
             SubmitError::SequenceTooOld { oldest } => Problem::SequenceTooOld { oldest },
+            SubmitError::SequenceReused => return invalid(SEQUENCE_HEADER, error),
             SubmitError::Stopped => Problem::Stopping,
         })
     }
 }
 
 /// The refusal of a write. Unlike the error alone, its session names a sequence number that was reused.
-pub(crate) fn of_write(error: WriteError, session: Option<SessionRequest>) -> Refusal {
+pub(crate) fn of_write(error: SubmitError, session: Option<SessionRequest>) -> Refusal {
     match (error, session) {
         (
-            WriteError::Refused(verdict::Refusal::Aborted(AbortCause::SequenceReused)),
+            SubmitError::SequenceReused
+            | SubmitError::Refused(verdict::Refusal::Aborted(AbortCause::SequenceReused)),
             Some(SessionRequest { sequence, .. }),
         ) => Refused::SequenceReused { sequence }.into(),
-        (WriteError::Refused(refusal), _) => refusal.into(),
-        (WriteError::Submit(error), Some(SessionRequest { sequence, .. }))
-            if error == SubmitError::SEQUENCE_REUSED =>
-        {
-            Refused::SequenceReused { sequence }.into()
-        }
-        (error, _) => SubmitError::from(error).into(),
+        (error, _) => error.into(),
     }
 }
 
@@ -189,10 +185,10 @@ impl From<BatchError> for Refusal {
 impl From<ChainError> for Refusal {
     fn from(error: ChainError) -> Self {
         Self::from(match error {
-            _ if let Some(MissingHistory::Pruned { horizon }) = error.history() => {
+            ChainError::MissingHistory(MissingHistory::Pruned { horizon }) => {
                 return Refused::Pruned { horizon: horizon.0 }.into();
             }
-            _ if let Some(MissingHistory::Fetching { first }) = error.history() => {
+            ChainError::MissingHistory(MissingHistory::Fetching { first }) => {
                 return Refused::Fetching { first: first.0 }.into();
             }
             // A node that is new has no chain before a leader sends it one.
@@ -204,6 +200,7 @@ impl From<ChainError> for Refusal {
             ChainError::TransactionFailed(TransactionFailure::Rejected(rejection)) => {
                 return rejection.into();
             }
+            ChainError::TransactionFailed(TransactionFailure::Refused(refusal)) => return refusal.into(),
             // Vectors of another dimension, and codebooks that cannot be had.
             error @ (ChainError::Kernel(_)
             | ChainError::InvalidEmbedding(_)

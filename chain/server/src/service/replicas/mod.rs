@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt};
 use tensor_chain::{Height, TensorChain};
 use tensor_cluster::api::{
-    AdminError, Committed, Export, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write,
+    AdminError, Export, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write, WriteResult,
 };
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
@@ -143,11 +143,11 @@ impl Upstream for ReadOnly {
         self.heights.clone()
     }
 
-    fn submit(&self, _: Write) -> BoxFuture<'_, Result<Committed, SubmitError>> {
+    fn submit(&self, _: Write) -> BoxFuture<'_, WriteResult> {
         async { Err(SubmitError::Stopped) }.boxed()
     }
 
-    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>> {
+    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
         async move { vec![Err(SubmitError::Stopped); writes.len()] }.boxed()
     }
 

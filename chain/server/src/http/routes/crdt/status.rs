@@ -13,7 +13,6 @@ use tensor_gossip::repair::Healing;
 
 use super::Local;
 use crate::monitor::metrics::gossip_counters;
-use crate::service::commit::receipt_body;
 use crate::service::refusal::{Refusal, of_write};
 use crate::service::{Consistency, Service};
 
@@ -65,5 +64,5 @@ pub(in crate::http) async fn checkpoint(
         .map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
     let written =
         service.commit(Write { changeset, session: None }).await?.map_err(|error| of_write(error, None))?;
-    Ok(Json(wire::CrdtCheckpoint { epoch, root, receipt: receipt_body(&written.applied).receipt }))
+    Ok(Json(wire::CrdtCheckpoint { epoch, root, receipt: written.block() }))
 }
