@@ -10,7 +10,6 @@ use crate::Result;
 
 async fn writing(client: &Client, write: &wire::CrdtWrite, trim: &wire::CrdtTrim) -> Result {
     let _: bool = client.crdt_write("visits", write, Some("request-1")).await?.applied;
-    client.crdt_write_detailed("visits", write, None).await?;
     client.crdt_trim("events", trim).await?;
     client.crdt_delete("visits").await?;
     Ok(())

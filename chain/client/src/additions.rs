@@ -5,7 +5,7 @@ use crate::endpoint::encoded;
 use crate::error::ClientError;
 use crate::request::Request;
 use crate::session::Session;
-use crate::wire::{Add, Commit, Problem, WriteBatch, WriteBatches};
+use crate::wire::{Add, ProblemDetail, Receipt, WriteBatch, WriteBatches};
 
 impl Client {
     /// Adds a vector to the one that `key` holds.
@@ -13,8 +13,8 @@ impl Client {
     /// ```no_run
     /// # async fn example(client: tensor_client::Client) -> Result<(), tensor_client::ClientError> {
     /// use tensor_client::wire::{Add, Vector};
-    /// let commit = client.add("stock", &Add::new(Vector::base64(&[5.0, 0.0]))).await?;
-    /// assert!(commit.merges[0].applied);
+    /// let receipt = client.add("stock", &Add::new(Vector::base64(&[5.0, 0.0]))).await?;
+    /// assert!(receipt.merges[0].applied);
     /// # Ok(())
     /// # }
     /// ```
@@ -22,7 +22,7 @@ impl Client {
     /// # Errors
     /// The addition conflicts or violates a rule ([`ClientError::refused`]), or the key holds no vector of its
     /// dimension; [`ClientError::Unknown`] if it may have been applied.
-    pub async fn add(&self, key: &str, addition: &Add) -> Result<Commit, ClientError> {
+    pub async fn add(&self, key: &str, addition: &Add) -> Result<Receipt, ClientError> {
         self.json(&add(key, addition)).await
     }
 
@@ -30,7 +30,7 @@ impl Client {
     ///
     /// # Errors
     /// The node rejects the batch; [`ClientError::Unknown`] if it may have been committed.
-    pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
+    pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Receipt, ClientError> {
         self.json(&post_batch(batch)).await
     }
 
@@ -42,7 +42,7 @@ impl Client {
     pub async fn commit_batches(
         &self,
         batches: Vec<WriteBatch>,
-    ) -> Result<Vec<Result<Commit, Problem>>, ClientError> {
+    ) -> Result<Vec<Result<Receipt, ProblemDetail>>, ClientError> {
         self.outcomes(&post_batches(batches)).await
     }
 }
@@ -52,12 +52,12 @@ impl Session {
     ///
     /// # Errors
     /// As [`Client::add`].
-    pub async fn add(&self, key: &str, addition: &Add) -> Result<Commit, ClientError> {
+    pub async fn add(&self, key: &str, addition: &Add) -> Result<Receipt, ClientError> {
         self.send(add(key, addition)).await
     }
 
     /// Like [`Client::commit_batch`], exactly once.
-    pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
+    pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Receipt, ClientError> {
         self.send(post_batch(batch)).await
     }
 
@@ -65,13 +65,13 @@ impl Session {
     pub async fn commit_batches(
         &self,
         batches: Vec<WriteBatch>,
-    ) -> Result<Vec<Result<Commit, Problem>>, ClientError> {
+    ) -> Result<Vec<Result<Receipt, ProblemDetail>>, ClientError> {
         let count = batches.len() as u64;
         self.client().outcomes(&self.numbered(post_batches(batches), count)).await
     }
 }
 
-pub(crate) fn add(key: &str, addition: &Add) -> Request {
+fn add(key: &str, addition: &Add) -> Request {
     json_body(format!("/v1/add/{}", encoded(key)), addition)
 }
 

@@ -15,7 +15,7 @@ use crate::request::Request;
 use crate::session::Session;
 use crate::text::Data;
 use crate::watch::Watch;
-use crate::wire::{self, Problem};
+use crate::wire::{self, Outcome, Problem, ProblemBody, ProblemDetail};
 use crate::workspace::Workspace;
 
 /// Timeouts of a client.
@@ -57,6 +57,8 @@ pub struct Found {
     pub value: Option<Vec<u8>>,
     /// Height of the state.
     pub height: u64,
+    /// The shard that the height refers to, if it is known.
+    pub shard: Option<u16>,
 }
 
 /// A cluster client. Cheap to clone; share it between tasks.
@@ -158,7 +160,7 @@ impl Client {
         at: Option<u64>,
         consistency: Consistency,
     ) -> Result<Found, ClientError> {
-        Ok(self.find(key, at.map(|at| at.to_string()), consistency).await?.item)
+        self.find(key, at.map(|at| at.to_string()), consistency).await
     }
 
     /// Reads a key at a height or a token.
@@ -167,15 +169,15 @@ impl Client {
         key: &str,
         at: Option<String>,
         consistency: Consistency,
-    ) -> Result<wire::InShard<Found>, ClientError> {
+    ) -> Result<Found, ClientError> {
         let target = with_query(&format!("/v1/kv/{}", encoded(key)), &[("at", at), consistency.param()]);
         match self.send(&Request::read(target)).await {
             Ok(answer) => {
                 let height = answer.height.ok_or_else(|| self.unintelligible(&answer))?;
-                Ok(wire::InShard::new(Found { value: Some(answer.body), height }, answer.shard))
+                Ok(Found { value: Some(answer.body), height, shard: answer.shard })
             }
-            Err(ClientError::Refused(Problem::NoValue { height, .. })) => {
-                Ok(wire::InShard::new(Found { value: None, height }, self.shard))
+            Err(ClientError::Refused { problem: Problem::NoValue { height, .. }, .. }) => {
+                Ok(Found { value: None, height, shard: self.shard })
             }
             Err(error) => Err(error),
         }
@@ -216,15 +218,16 @@ impl Client {
     pub(crate) async fn outcomes(
         &self,
         request: &Request,
-    ) -> Result<Vec<Result<wire::Commit, Problem>>, ClientError> {
+    ) -> Result<Vec<Result<wire::Receipt, ProblemDetail>>, ClientError> {
         let answer = self.send(request).await?;
-        let wire::CommitOutcomes { outcomes } = self.read(&answer)?;
-        let outcome = |outcome: wire::CommitOutcome| match outcome.into_result() {
+        let wire::Outcomes { outcomes } = self.read(&answer)?;
+        let outcome = |outcome| match outcome {
+            Outcome::Durable(receipt) => Ok(receipt),
             // An earlier attempt may have been applied, unless this is its verdict.
-            Err(problem) if answer.may_be_done_before && !problem.is_verdict() => {
-                Err(Problem::UnknownOutcome)
+            Outcome::Refused(body) if answer.may_be_done_before && !body.error.problem.is_verdict() => {
+                Err(ProblemBody::from(Problem::UnknownOutcome).error)
             }
-            result => result,
+            Outcome::Refused(body) => Err(body.error),
         };
         Ok(outcomes.into_iter().map(outcome).collect())
     }
@@ -234,12 +237,6 @@ impl Client {
     pub async fn list(&self, prefix: &str, after: Option<&str>) -> Result<wire::Keys, ClientError> {
         self.look_up("/v1/kv", [("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))])
             .await
-    }
-
-    /// Returns one page of a key's history, starting at height `from`.
-    pub async fn history(&self, key: &str, from: u64) -> Result<wire::History, ClientError> {
-        let path = format!("/v1/history/{}", encoded(key));
-        self.look_up(&path, [("from", Some(from.to_string()))]).await
     }
 
     /// Returns a proof of a key's value or absence.
@@ -261,7 +258,8 @@ impl Client {
     /// # Errors
     /// The vector's dimension differs from the chain's, or no node responds before the deadline.
     pub async fn similar_to_vector(&self, vector: Vec<f32>, k: usize) -> Result<wire::Similar, ClientError> {
-        self.search(self.posted_read("/v1/similar", &wire::SimilarQuery { vector, k })).await
+        let query = wire::DeltaQuery { by: wire::SimilarBy::Block, ..wire::DeltaQuery::new(&vector, k) };
+        self.search(self.posted_read("/v1/similar", &query)).await
     }
 
     /// Returns the codebook's quantization error over a range of blocks, and its trend.

@@ -6,9 +6,9 @@ use serde::de::DeserializeOwned;
 use crate::admin::Admin;
 use crate::client::{Client, json_body};
 use crate::endpoint::{encoded, with_query};
-use crate::error::{ClientError, with_cause};
+use crate::error::ClientError;
 use crate::request::Request;
-use crate::wire::{self, CrdtReceipt, CrdtWrite, CrdtWritten, Refused};
+use crate::wire::{self, CrdtReceipt, CrdtWrite, Refused};
 
 impl Client {
     /// Returns one node's view of which members are alive. The node is chosen as by [`status`](Self::status).
@@ -16,14 +16,6 @@ impl Client {
     /// # Errors
     /// No node responds. Each is tried once.
     pub async fn members(&self) -> Result<wire::Members, ClientError> {
-        self.json(&Request { once_per_node: true, ..Request::read("/v1/members".to_owned()) }).await
-    }
-
-    /// Like [`members`](Self::members), with whether each has been heard from and how far its clock is off.
-    ///
-    /// # Errors
-    /// No node responds. Each is tried once.
-    pub async fn detailed_members(&self) -> Result<wire::DetailedMembers, ClientError> {
         self.json(&Request { once_per_node: true, ..Request::read("/v1/members".to_owned()) }).await
     }
 
@@ -50,19 +42,6 @@ impl Client {
         write: &CrdtWrite,
         idempotency_key: Option<&str>,
     ) -> Result<CrdtReceipt, ClientError> {
-        Ok(self.crdt_write_detailed(key, write, idempotency_key).await?.receipt)
-    }
-
-    /// Like [`crdt_write`](Self::crdt_write). For an append to a log, it also returns the entry's id.
-    ///
-    /// # Errors
-    /// As [`crdt_write`](Self::crdt_write).
-    pub async fn crdt_write_detailed(
-        &self,
-        key: &str,
-        write: &CrdtWrite,
-        idempotency_key: Option<&str>,
-    ) -> Result<CrdtWritten, ClientError> {
         let idempotency_key = idempotency_key.map(str::to_owned);
         self.json(&Request { idempotency_key, ..json_body(path(key), write) }).await
     }
@@ -94,9 +73,9 @@ impl Client {
     }
 
     async fn crdt_value<T: DeserializeOwned>(&self, target: String) -> Result<Option<T>, ClientError> {
-        match with_cause(self.json(&Request::read(target))).await {
-            (_, Some(Refused::NoSuchCrdt)) => Ok(None),
-            (result, _) => result.map(Some),
+        match self.json(&Request::read(target)).await {
+            Err(error) if error.refused() == Some(Refused::NoSuchCrdt) => Ok(None),
+            result => result.map(Some),
         }
     }
 

@@ -1,10 +1,9 @@
 //! Client errors, and whether a failed request may have been applied.
 
-use std::cell::Cell;
-
 use http::StatusCode;
 
-use crate::wire::{BatchError, Kind, Problem, Refused};
+use crate::endpoint::Endpoint;
+use crate::wire::{BatchError, Kind, Problem, ProblemBody, ProblemDetail, Refused};
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -24,8 +23,13 @@ pub enum ClientError {
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// The node refused the request, and a retry would fail too. No attempt was applied.
-    #[error("{0}")]
-    Refused(Problem),
+    #[error("{problem}")]
+    Refused {
+        /// The error that it returned.
+        problem: Problem,
+        /// The specific cause, if it named one.
+        cause: Option<Box<Refused>>,
+    },
     /// No node served the request before the deadline. It was not applied and never will be.
     #[error("the request was not applied: {last}")]
     Unavailable {
@@ -79,13 +83,20 @@ pub enum AttemptError {
     #[error("{endpoint}: {problem}")]
     Problem {
         /// The node's endpoint.
-        endpoint: String,
+        endpoint: Box<str>,
         /// The error that it returned.
         problem: Problem,
+        /// The specific cause, if it named one.
+        cause: Option<Box<Refused>>,
     },
 }
 
 impl AttemptError {
+    pub(crate) fn returned_by(endpoint: &Endpoint, body: impl Into<ProblemBody>) -> Self {
+        let ProblemDetail { problem, cause, .. } = body.into().error;
+        Self::Problem { endpoint: endpoint.to_string().into(), problem, cause }
+    }
+
     pub(crate) fn is_tls_failure(&self) -> bool {
         matches!(self, Self::NotConnected { reason, .. } if reason.starts_with(crate::tls::FAILURE))
     }
@@ -118,38 +129,29 @@ impl ClientError {
     #[must_use]
     pub const fn problem(&self) -> Option<&Problem> {
         match self {
-            Self::Refused(problem) => Some(problem),
+            Self::Refused { problem, .. } => Some(problem),
             _ => None,
         }
     }
 
     /// Returns the specific cause, if the node refused the request for one that [`Problem`] only approximates.
-    /// It is read from the message, whereas [`LedgerError::refused`](crate::LedgerError::refused) has it as data.
     #[must_use]
     pub fn refused(&self) -> Option<Refused> {
-        self.problem().and_then(Refused::from_problem)
+        match self {
+            Self::Refused { cause, .. } => cause.as_deref().cloned(),
+            _ => None,
+        }
     }
 }
 
-tokio::task_local! {
-    /// The `cause` of the last error response. It travels beside a [`ClientError`], which cannot gain a field.
-    static CAUSE: Cell<Option<Refused>>;
+impl From<Problem> for ClientError {
+    fn from(problem: Problem) -> Self {
+        Self::Refused { problem, cause: None }
+    }
 }
 
-/// Keeps a response's cause for [`with_cause`], if that is waiting.
-pub(crate) fn note_cause(cause: Option<Refused>) {
-    let _ = CAUSE.try_with(|noted| noted.set(cause));
-}
-
-/// Awaits a request, and returns the cause if it was refused. Only for a node that sends none is the message read.
-pub(crate) async fn with_cause<T>(
-    request: impl Future<Output = Result<T, ClientError>>,
-) -> (Result<T, ClientError>, Option<Refused>) {
-    let (outcome, sent) =
-        CAUSE.scope(Cell::new(None), async { (request.await, CAUSE.with(Cell::take)) }).await;
-    let refusal = outcome.as_ref().err().filter(|error| error.problem().is_some());
-    let cause = refusal.and_then(|error| sent.or_else(|| error.refused()));
-    // The caller may be inside another such call.
-    note_cause(cause.clone());
-    (outcome, cause)
+impl From<ProblemDetail> for ClientError {
+    fn from(ProblemDetail { problem, cause, .. }: ProblemDetail) -> Self {
+        Self::Refused { problem, cause }
+    }
 }

@@ -17,10 +17,10 @@ use crate::client::ClientConfig;
 use crate::connection::{Body, Connection, SendError};
 use crate::credentials::Credentials;
 use crate::endpoint::Endpoint;
-use crate::error::{AttemptError, ClientError, note_cause};
+use crate::error::{AttemptError, ClientError};
 use crate::pool::Pool;
 use crate::request::Request;
-use crate::wire::{Kind, Problem, ProblemBody, RefusedBody};
+use crate::wire::{Kind, Problem, ProblemBody, Refused};
 use crate::{socket, tls};
 
 /// Most bytes of an answer. The largest that a node gives is a block of 1 MiB with its text escaped.
@@ -154,7 +154,7 @@ impl Exchange {
         }
         let message = request
             .to_http(endpoint, self.token(request, endpoint))
-            .map_err(|problem| AttemptError::Problem { endpoint: endpoint.to_string(), problem })?;
+            .map_err(|problem| AttemptError::returned_by(endpoint, problem))?;
         let connection = match self.pool.take(endpoint) {
             Some(connection) => connection,
             None => {
@@ -311,17 +311,16 @@ impl<'e> Attempts<'e> {
         let is_broken = matches!(error, AttemptError::Problem { problem: Problem::NodeFailed { .. }, .. });
         self.broken_nodes += usize::from(is_broken);
         let another_can = is_broken && !self.is_pinned() && self.broken_nodes < self.exchange.endpoints.len();
-        if let AttemptError::Problem { problem, .. } = &error
+        if let AttemptError::Problem { problem, cause, .. } = &error
             && problem.kind() == Kind::Final
             && !another_can
         {
             // An attempt before may have been applied nonetheless, unless this is what became of it.
-            let lacks_collection =
-                matches!(problem, Problem::InvalidRequest { what, .. } if what == "collection");
+            let lacks_collection = matches!(cause.as_deref(), Some(Refused::NoCollection { .. }));
             let is_verdict = problem.is_verdict() || lacks_collection && self.request.session.is_some();
             return Err(match self.may_be_done && !is_verdict {
                 true => ClientError::Unknown { last: error },
-                false => ClientError::Refused(problem.clone()),
+                false => ClientError::Refused { problem: problem.clone(), cause: cause.clone() },
             });
         }
         if is_broken || !matches!(error, AttemptError::Problem { .. }) {
@@ -385,18 +384,17 @@ fn broken(endpoint: &Endpoint, reason: String) -> AttemptError {
 impl Answer {
     /// What an answer that is not 2xx says.
     fn problem(self, endpoint: &Endpoint) -> AttemptError {
-        note_cause(serde_json::from_slice::<RefusedBody>(&self.body).ok().map(|body| body.error.cause));
-        let problem = match (serde_json::from_slice::<ProblemBody>(&self.body), self.status) {
-            (Ok(body), _) => body.error.problem,
+        let body = match (serde_json::from_slice::<ProblemBody>(&self.body), self.status) {
+            (Ok(body), _) => body,
             // A proxy has refused the request, and would refuse it again.
-            (Err(_), StatusCode::UNAUTHORIZED) => Problem::Unauthorized,
-            (Err(_), StatusCode::FORBIDDEN) => Problem::InvalidRequest {
+            (Err(_), StatusCode::UNAUTHORIZED) => Refused::Unauthenticated.into(),
+            (Err(_), StatusCode::FORBIDDEN) => ProblemBody::from(Problem::InvalidRequest {
                 what: "authorization".to_owned(),
                 reason: format!("{endpoint} returned {}; check the access rules of the proxy", self.status),
-            },
+            }),
             (Err(_), _) => return self.unintelligible(endpoint),
         };
-        AttemptError::Problem { endpoint: endpoint.to_string(), problem }
+        AttemptError::returned_by(endpoint, body)
     }
 
     /// Says that no node of ours answers so.

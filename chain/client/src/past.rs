@@ -1,4 +1,4 @@
-//! Reads of earlier states: heights by time, histories with times, and lists at one height.
+//! Reads of earlier states: heights by time, histories, and lists at one height.
 
 use std::num::NonZeroUsize;
 
@@ -25,14 +25,14 @@ impl Client {
         Ok((answer.written.ok_or_else(|| self.unintelligible(&answer))?, answer.body))
     }
 
-    /// Like [`history`](Self::history), with times. The page ends with the block in which it reaches `limit`
+    /// Returns one page of a key's history, starting at height `from`. It ends with the block in which it reaches `limit`
     /// operations, or earlier at the node's own limits.
-    pub async fn timed_history(
+    pub async fn history(
         &self,
         key: &str,
         from: u64,
         limit: Option<NonZeroUsize>,
-    ) -> Result<wire::TimedHistory, ClientError> {
+    ) -> Result<wire::History, ClientError> {
         let params = [("from", Some(from.to_string())), ("limit", limit.map(|limit| limit.to_string()))];
         self.look_up(&format!("/v1/history/{}", encoded(key)), params).await
     }
@@ -71,15 +71,15 @@ impl Client {
     /// As [`list_at`](Self::list_at).
     pub async fn list_all(&self, prefix: &str, at: Option<u64>) -> Result<wire::Keys, ClientError> {
         let page = |after, at| {
-            self.look_up::<wire::KeyPage, 3>(
+            self.look_up::<wire::Keys, 3>(
                 "/v1/kv",
                 [("prefix", Some(prefix.to_owned())), ("after", after), ("at", at)],
             )
         };
-        let wire::KeyPage { page: mut all, token } = page(None, at.map(|at| at.to_string())).await?;
-        let state = token.unwrap_or_else(|| all.height.to_string());
+        let mut all = page(None, at.map(|at| at.to_string())).await?;
+        let state = all.token.take().unwrap_or_else(|| all.height.to_string());
         while all.more {
-            let next = page(all.keys.last().cloned(), Some(state.clone())).await?.page;
+            let next = page(all.keys.last().cloned(), Some(state.clone())).await?;
             all.keys.extend(next.keys);
             all.more = next.more;
         }

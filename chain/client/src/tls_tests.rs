@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::socket::Stream;
-use crate::wire::{Leader, Problem, ProblemBody, Refused, RefusedBody};
+use crate::wire::{Leader, Problem, ProblemBody, Refused};
 use crate::{Client, ClientConfig, ClientError, Credentials, Found};
 
 struct Ca {
@@ -156,7 +156,7 @@ async fn a_bad_certificate_fails_at_once_with_a_remedy_unless_another_node_has_a
 async fn a_refused_token_is_not_retried() {
     let ca = Ca::new("ca");
     let forbidden = Refused::Forbidden { needs: "write".to_owned() };
-    let body = serde_json::to_string(&RefusedBody::from(forbidden.clone())).unwrap();
+    let body = serde_json::to_string(&ProblemBody::from(forbidden.clone())).unwrap();
     for (status, body, expected) in [
         ("403 Forbidden", body.as_str(), Some(forbidden)),
         ("401 Unauthorized", "a proxy's page", Some(Refused::Unauthenticated)),

@@ -4,7 +4,7 @@ use crate::client::{Client, Consistency, Found, json_body};
 use crate::error::ClientError;
 use crate::request::Request;
 use crate::session::Session;
-use crate::wire::{Begin, PendingTxs, Tx, TxCommit};
+use crate::wire::{Begin, PendingTxs, Receipt, Tx};
 
 impl Client {
     /// Returns the height and the token of the latest state.
@@ -17,14 +17,14 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get), or the token is not from this cluster.
     pub async fn get_at_token(&self, key: &str, token: &str) -> Result<Found, ClientError> {
-        Ok(self.find(key, Some(token.to_owned()), Consistency::Linearizable).await?.item)
+        self.find(key, Some(token.to_owned()), Consistency::Linearizable).await
     }
 
     /// Commits operations on any keys atomically, by two-phase commit if they are in several shards.
     ///
     /// # Errors
     /// The cluster rejects the transaction, and no shard applies it; [`ClientError::Unknown`] if all may have.
-    pub async fn commit_tx(&self, tx: &Tx) -> Result<TxCommit, ClientError> {
+    pub async fn commit_tx(&self, tx: &Tx) -> Result<Receipt, ClientError> {
         self.json(&post_tx(tx)).await
     }
 
@@ -39,7 +39,7 @@ impl Session {
     ///
     /// # Errors
     /// As [`Client::commit_tx`].
-    pub async fn commit_tx(&self, tx: &Tx) -> Result<TxCommit, ClientError> {
+    pub async fn commit_tx(&self, tx: &Tx) -> Result<Receipt, ClientError> {
         self.send(post_tx(tx)).await
     }
 }

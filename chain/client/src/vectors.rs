@@ -27,7 +27,7 @@ impl Client {
     pub async fn get_vector(&self, key: &str, at: Option<u64>) -> Result<Option<Vec<f32>>, ClientError> {
         match self.look_up(&path(key), [("at", at.map(|at| at.to_string()))]).await {
             Ok(wire::VectorValue { vector }) => Ok(Some(vector)),
-            Err(ClientError::Refused(Problem::NoValue { .. })) => Ok(None),
+            Err(ClientError::Refused { problem: Problem::NoValue { .. }, .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -51,14 +51,6 @@ impl Client {
         let mut query = query.clone();
         query.by = wire::SimilarBy::Transaction;
         self.search(self.posted_read("/v1/similar", &query)).await
-    }
-
-    /// Like [`block`](Self::block), with the block's delta and codes.
-    ///
-    /// # Errors
-    /// As [`block`](Self::block). A node of release 0.1.0 does not send them.
-    pub async fn block_with_delta(&self, height: u64) -> Result<wire::BlockWithDelta, ClientError> {
-        self.look_up(&format!("/v1/blocks/{height}"), []).await
     }
 
     /// A read whose arguments are in a JSON body.

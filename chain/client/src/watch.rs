@@ -90,15 +90,15 @@ impl Watch {
                         continue;
                     }
                     let reason = format!("block {} has been replaced, as happens in a restore", block.height);
-                    Err(ClientError::Refused(Problem::InvalidRequest { what: "watch".to_owned(), reason }))
+                    Err(Problem::InvalidRequest { what: "watch".to_owned(), reason }.into())
                 }
-                Some(Event::Problem(ProblemBody { error })) => {
+                Some(Event::Problem(body)) => {
                     let (endpoint, served) = (stream.endpoint.clone(), stream.opened.elapsed());
                     // One that cannot go on says so sooner: it has gone on for long, though there was no block.
                     if served >= SILENCE {
                         self.failing = None;
                     }
-                    self.cannot_go_on(endpoint, error.problem)
+                    self.cannot_go_on(endpoint, body)
                 }
                 _ => {
                     self.failing = None;
@@ -113,10 +113,10 @@ impl Watch {
     }
 
     /// Remembers that a node cannot go on, or fails if nodes have said so for too long.
-    fn cannot_go_on(&mut self, endpoint: Endpoint, problem: Problem) -> Result<(), ClientError> {
+    fn cannot_go_on(&mut self, endpoint: Endpoint, body: ProblemBody) -> Result<(), ClientError> {
         let since = self.failing.take().map_or_else(Instant::now, |(_, since)| since);
         if since.elapsed() >= self.exchange.deadline() {
-            let last = AttemptError::Problem { endpoint: endpoint.to_string(), problem };
+            let last = AttemptError::returned_by(&endpoint, body);
             return Err(ClientError::Unavailable { last });
         }
         self.failing = Some((endpoint, since));

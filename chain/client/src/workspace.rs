@@ -67,7 +67,7 @@ impl Workspace {
         }
         self.reads.insert(key.to_owned());
         let at = self.token.clone().unwrap_or_else(|| self.begin_height.to_string());
-        Ok(self.client.find(key, Some(at), Consistency::Linearizable).await?.item.value)
+        Ok(self.client.find(key, Some(at), Consistency::Linearizable).await?.value)
     }
 
     /// Adds a write.
@@ -124,7 +124,7 @@ impl Workspace {
 /// The value an operation leaves behind.
 fn written(operation: &WriteOperation) -> Result<Option<Vec<u8>>, ClientError> {
     use WriteOperation::{Add, Cas, Delete, Document, Embed, Put, Update};
-    let invalid = |reason| ClientError::Refused(Problem::InvalidRequest { what: "key".to_owned(), reason });
+    let invalid = |reason| ClientError::from(Problem::InvalidRequest { what: "key".to_owned(), reason });
     let bytes = match operation {
         Put { value, .. } | Update { value, .. } | Cas { new: value, .. } => {
             value.clone().into_bytes().map_err(BatchError::from)?
@@ -132,12 +132,12 @@ fn written(operation: &WriteOperation) -> Result<Option<Vec<u8>>, ClientError> {
         Embed { vector: Vector::Dense(vector), .. } => {
             parse_vector(vector).map_err(BatchError::from)?.to_bytes()
         }
-        Embed { vector, .. } => fixed_point(vector.clone()).map_err(ClientError::Refused)?.to_bytes(),
+        Embed { vector, .. } => fixed_point(vector.clone())?.to_bytes(),
         Add { .. } => {
             return Err(invalid("the sum of an addition is known only after the commit".to_owned()));
         }
         Document { key, document } => {
-            let operation = document.clone().into_operation(key.clone()).map_err(ClientError::Refused)?;
+            let operation = document.clone().into_operation(key.clone())?;
             return Ok(operation.written().map(Into::into));
         }
         Delete { .. } => return Ok(None),

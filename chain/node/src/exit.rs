@@ -137,8 +137,8 @@ impl From<ClientError> for Failure {
 
 impl From<LedgerError> for Failure {
     fn from(error: LedgerError) -> Self {
-        let (error, cause) = match error {
-            LedgerError::Cluster { error, cause, .. } => (*error, cause),
+        let error = match error {
+            LedgerError::Cluster(error) => *error,
             LedgerError::Chain(error) => return error.into(),
             LedgerError::Commit(error) => return error.into(),
             LedgerError::Vector(error) => return error.into(),
@@ -147,7 +147,7 @@ impl From<LedgerError> for Failure {
             LedgerError::Contract(error) => return error.into(),
             error => return Self::new(Exit::Failed, error),
         };
-        if let ClientError::Refused(Problem::InvalidRequest { what, reason }) = &error
+        if let ClientError::Refused { problem: Problem::InvalidRequest { what, reason }, .. } = &error
             && what == "shard"
         {
             return Self::new(Exit::Usage, reason);
@@ -157,15 +157,17 @@ impl From<LedgerError> for Failure {
             _ if error.is_tls_failure() => Exit::BadConfig,
             ClientError::Unavailable { .. } => Exit::Unavailable,
             ClientError::Unknown { .. } => Exit::Timeout,
-            ClientError::Refused(
-                Problem::NoValue { .. }
-                | Problem::KeyAbsent { .. }
-                | Problem::ValueDiffers { .. }
-                | Problem::LongValueDiffers { .. },
-            ) => Exit::Unexpected,
-            ClientError::Batch(_) | ClientError::Refused(_) | ClientError::Runtime(_) => Exit::Failed,
+            ClientError::Refused {
+                problem:
+                    Problem::NoValue { .. }
+                    | Problem::KeyAbsent { .. }
+                    | Problem::ValueDiffers { .. }
+                    | Problem::LongValueDiffers { .. },
+                ..
+            } => Exit::Unexpected,
+            ClientError::Batch(_) | ClientError::Refused { .. } | ClientError::Runtime(_) => Exit::Failed,
         };
-        match cause {
+        match error.refused() {
             Some(refused @ Refused::Unauthenticated) => {
                 let remedy = "give a valid one with --token-file or TENSORCHAIN_TOKEN \
                               (the nodes' admin token: TENSORCHAIN_ADMIN_TOKEN)";

@@ -150,7 +150,7 @@ impl Writer {
     /// Retries at once after a conflict.
     async fn swap(&self, request: &str) -> Result<(), ClusterError> {
         loop {
-            let Found { value, height } = self.client.get(KEY).await?;
+            let Found { value, height, .. } = self.client.get(KEY).await?;
             let held =
                 value.and_then(|bytes| DeltaVector::from_bytes(&bytes).ok()).ok_or_else(other_value)?;
             let mut vector = held.to_sparse().to_dense();
@@ -160,7 +160,7 @@ impl Writer {
             batch.begin_height = Some(height);
             match self.client.commit_batch(&batch).await {
                 Ok(_) => return Ok(()),
-                Err(ClientError::Refused(Problem::KeyConflict { .. })) => {
+                Err(ClientError::Refused { problem: Problem::KeyConflict { .. }, .. }) => {
                     self.conflicts.fetch_add(1, Relaxed)
                 }
                 Err(error) => return Err(error.into()),

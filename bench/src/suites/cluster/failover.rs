@@ -38,7 +38,7 @@ async fn gaps(program: &Path, kills: usize) -> Result<Vec<f64>, ClusterError> {
         gaps.push(began.elapsed().as_secs_f64());
         for key in ["before", "after"] {
             let key = format!("{key}-{kill}");
-            if client.history(&key, 0).await?.changes.len() != 1 {
+            if client.history(&key, 0, None).await?.changes.len() != 1 {
                 return Err(ClusterError::OtherValue { key });
             }
         }

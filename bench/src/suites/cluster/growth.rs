@@ -130,7 +130,7 @@ async fn write_vectors(client: &Client, vectors: u64, rounds: u64) -> Result<(Ve
             };
             let (batch, began) =
                 (WriteBatch::new((first..first + BATCH).map(embed).collect()), Instant::now());
-            tip = client.commit_batch(&batch).await?.receipt.height;
+            tip = client.commit_batch(&batch).await?.height;
             seconds.push(began.elapsed().as_secs_f64());
         }
         search(client, round * vectors, 0).await?;

@@ -374,7 +374,7 @@ impl System for Nodes {
             }
             let step = (keys.len() / LOOKED_AT).max(1);
             for key in keys.iter().step_by(step) {
-                if client.history(key, 0).await?.changes.len() != 1 {
+                if client.history(key, 0, None).await?.changes.len() != 1 {
                     return Err(ClusterError::OtherValue { key: key.clone() });
                 }
             }
@@ -402,8 +402,8 @@ impl Connection for Client {
                 for (batch, outcome) in batches.into_iter().zip(outcomes) {
                     match outcome {
                         Ok(_) => {}
-                        Err(problem) if problem.kind() == Kind::NothingDone => again.push(batch),
-                        Err(problem) => return Err(ClusterError::Peer(problem.to_string())),
+                        Err(error) if error.problem.kind() == Kind::NothingDone => again.push(batch),
+                        Err(error) => return Err(ClusterError::Peer(error.to_string())),
                     }
                 }
                 batches = again;

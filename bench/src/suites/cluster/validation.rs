@@ -150,10 +150,10 @@ impl Connection for Committer {
                 batch.embedding = Some(Vector::base64(delta));
                 match client.commit_batch(&batch).await {
                     Ok(commit) => {
-                        height.fetch_max(commit.receipt.height, Relaxed);
+                        height.fetch_max(commit.height, Relaxed);
                         return Ok(());
                     }
-                    Err(ClientError::Refused(Problem::DeltaConflict { with, .. })) => {
+                    Err(ClientError::Refused { problem: Problem::DeltaConflict { with, .. }, .. }) => {
                         height.fetch_max(with, Relaxed);
                         rejected.fetch_add(1, Relaxed);
                     }

@@ -130,7 +130,7 @@ impl Committers {
                 batch
             };
             for outcome in self.client.commit_batches(rows.iter().map(batch).collect::<Vec<_>>()).await? {
-                self.note(outcome.map_err(|problem| ClusterError::Peer(problem.to_string()))?.receipt.height);
+                self.note(outcome.map_err(|problem| ClusterError::Peer(problem.to_string()))?.height);
             }
         }
         Ok(())
@@ -162,10 +162,10 @@ impl Connection for Committers {
                 batch.embedding = Some(self.rows[self.next.fetch_add(1, Relaxed) % self.rows.len()].clone());
                 match self.client.commit_batch(&batch).await {
                     Ok(commit) => {
-                        self.note(commit.receipt.height);
+                        self.note(commit.height);
                         return Ok(());
                     }
-                    Err(ClientError::Refused(Problem::DeltaConflict { .. })) => {
+                    Err(ClientError::Refused { problem: Problem::DeltaConflict { .. }, .. }) => {
                         self.rejected.fetch_add(1, Relaxed)
                     }
                     Err(error) => return Err(error.into()),

@@ -8,7 +8,7 @@ use tensor_chain::document::{Collection, Document, document_key, is_collection_r
 use tensor_chain::{Changeset, Height, Operation};
 
 use super::documents::{DELETION_STEP, deletion, described, keys_of, record_key, same_as, swept, to_delete};
-use crate::wire::{self, Problem, TxCommit, When};
+use crate::wire::{self, Problem, Receipt, When};
 
 /// How often a transaction is run again after a conflict.
 pub(crate) const RETRIES: u32 = 32;
@@ -37,14 +37,14 @@ pub trait Store {
         prefix: &str,
         after: Option<String>,
         limit: usize,
-    ) -> Result<wire::KeyPage, Self::Error>;
+    ) -> Result<wire::Keys, Self::Error>;
     async fn documents(
         &self,
         name: &str,
         selection: wire::DocumentSelection,
     ) -> Result<wire::DocumentPage, Self::Error>;
     /// With shards, `begin` is a token that takes the place of the changeset's begin height.
-    async fn commit(&self, changeset: Changeset, begin: Option<&When>) -> Result<TxCommit, Self::Error>;
+    async fn commit(&self, changeset: Changeset, begin: Option<&When>) -> Result<Receipt, Self::Error>;
 }
 
 /// Creates a collection, unless it exists with these parameters.
@@ -123,9 +123,8 @@ pub(crate) async fn leftovers<S: Store>(
     limit: usize,
 ) -> Result<(When, Vec<String>, wire::Deleted), S::Error> {
     let (record, prefix) = (record_key(name)?, Collection::prefix_of(name).map_err(Problem::from)?);
-    let wire::KeyPage { page, token } =
-        store.keys(&prefix, after.map(|id| format!("{prefix}{id}")), limit).await?;
-    let at = token.map_or(When::Height(page.height), When::Time);
+    let page = store.keys(&prefix, after.map(|id| format!("{prefix}{id}")), limit).await?;
+    let at = page.token.clone().map_or(When::Height(page.height), When::Time);
     let mut ids: BTreeSet<&str> = page.keys.iter().filter_map(|key| key.strip_prefix(&prefix)).collect();
     let mut selection = wire::DocumentSelection::new(json!({ "$id": { "$in": ids } }));
     selection.at = Some(at.clone());
@@ -173,7 +172,7 @@ pub async fn update<S: Store>(
     store: &S,
     name: &str,
     update: &wire::DocumentUpdate,
-) -> Result<TxCommit, S::Error> {
+) -> Result<Receipt, S::Error> {
     let mut retries = 0..UPDATE_RETRIES;
     loop {
         match try_update(store, name, update).await {
@@ -187,7 +186,7 @@ async fn try_update<S: Store>(
     store: &S,
     name: &str,
     update: &wire::DocumentUpdate,
-) -> Result<TxCommit, S::Error> {
+) -> Result<Receipt, S::Error> {
     let key = document_key(name, &update.id).map_err(Problem::from)?;
     let wire::DocumentPage { at, documents, .. } =
         store.documents(name, wire::DocumentSelection::new(json!({ "$id": update.id }))).await?;
@@ -201,7 +200,7 @@ async fn try_update<S: Store>(
 }
 
 /// Commits operations that depend on no read. Across shards even those can be aborted, as by a change of leader.
-pub(crate) async fn write<S: Store>(store: &S, operations: Vec<Operation>) -> Result<TxCommit, S::Error> {
+pub(crate) async fn write<S: Store>(store: &S, operations: Vec<Operation>) -> Result<Receipt, S::Error> {
     let (changeset, mut retries) = (changeset(None, None, operations)?, 0..RETRIES);
     loop {
         match store.commit(changeset.clone(), None).await {

@@ -5,10 +5,11 @@ mod contract;
 pub mod document_writes;
 pub mod documents;
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use crate::text::{Data, hex};
-use crate::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
+use crate::wire::{self, BlockOperation, Change, CodebookUsed, DocumentContents, Near, OperationName};
 use tensor_chain::audit::AuditError;
 use tensor_chain::encoding::Encode;
 use tensor_chain::verdict::Commit;
@@ -23,29 +24,16 @@ pub use contract::{QueryError, check_contract, contract, put_rule, remove_rule};
 /// Where a write went.
 #[must_use]
 pub fn receipt(receipt: CommitReceipt) -> wire::Receipt {
-    wire::Receipt { height: receipt.height.0, hash: receipt.hash.to_string() }
+    wire::Receipt::new(receipt.height, receipt.hash, &[])
 }
 
 /// Where a write went, and how its additions merged.
 #[must_use]
-pub fn commit(Commit { receipt: block, merges, .. }: Commit) -> wire::Commit {
-    wire::Commit::new(receipt(block), &merges)
+pub fn commit(Commit { receipt, merges, .. }: Commit) -> wire::Receipt {
+    wire::Receipt::new(receipt.height, receipt.hash, &merges)
 }
 
-/// Keys that have a value, start with `prefix` and are above `after`: at most `limit` of them.
-///
-/// # Errors
-/// Storage that cannot be read.
-pub fn keys(
-    chain: &TensorChain,
-    prefix: &str,
-    after: Option<&str>,
-    limit: usize,
-) -> Result<wire::Keys, ChainError> {
-    keys_at(chain, prefix, after, limit, chain.height())
-}
-
-/// As [`keys`], in the state at a height.
+/// Keys that have a value at a height, start with `prefix` and are above `after`: at most `limit` of them.
 ///
 /// # Errors
 /// A height above the tip; storage that cannot be read.
@@ -64,37 +52,39 @@ pub fn keys_at(
 pub fn key_page(mut keys: Vec<String>, limit: usize, height: Height) -> wire::Keys {
     let more = keys.len() > limit;
     keys.truncate(limit);
-    wire::Keys { height: height.0, keys, more }
+    wire::Keys { height: height.0, keys, more, token: None }
 }
 
-/// A part of a key's history, from a height on.
+/// A part of a key's history, from a height on. The page ends with the block in which it reaches `limit` operations.
 ///
 /// # Errors
 /// Storage that cannot be read.
-pub fn history(chain: &TensorChain, key: &str, from: Height) -> Result<wire::History, ChainError> {
-    let wire::TimedHistory { key, changes, next } = timed_history(chain, key, from, None)?;
-    Ok(wire::History { key, changes: changes.into_iter().map(|timed| timed.change).collect(), next })
-}
-
-/// As [`history`], with times. The page ends with the block in which it reaches `limit` operations.
-///
-/// # Errors
-/// Storage that cannot be read.
-pub fn timed_history(
+pub fn history(
     chain: &TensorChain,
     key: &str,
     from: Height,
     limit: Option<NonZeroUsize>,
-) -> Result<wire::TimedHistory, ChainError> {
+) -> Result<wire::History, ChainError> {
     let page = chain.timed_history(key, from, limit.unwrap_or(NonZeroUsize::MAX))?;
     let changes = page.changes.iter().map(|timed| {
         let (operation, value) = OperationName::of(&timed.operation);
-        let change = Change { height: timed.height.0, operation, value: value.map(Data::of) };
-        let addition = timed.addition.as_ref().map(Into::into);
-        wire::TimedChange { change, timestamp_ms: Some(timed.timestamp_ms), addition }
+        let value = value.map(Data::of);
+        Change {
+            height: timed.height.0,
+            operation,
+            timestamp_ms: timed.timestamp_ms,
+            addition: timed.addition.as_ref().map(Into::into),
+            document: DocumentContents::stored_in(key, value.as_ref()),
+            value,
+        }
     });
-    let next = page.next.map(|height| height.0);
-    Ok(wire::TimedHistory { key: key.to_owned(), changes: changes.collect(), next })
+
+    Ok(wire::History {
+        key: key.to_owned(),
+        changes: changes.collect(),
+        next: page.next.map(|height| height.0),
+        pruned_below: Some(chain.horizon().0).filter(|horizon| from == Height::GENESIS && *horizon > 0),
+    })
 }
 
 /// A proof of what the state at the tip says of a key.
@@ -142,8 +132,9 @@ pub fn nearest(
         key: near.key,
         score: near.score,
         height: near.height.0,
+        shard: None,
     });
-    Ok(wire::Nearest { height: found.height.0, results: results.collect() })
+    Ok(wire::Nearest { height: found.height.0, token: None, results: results.collect() })
 }
 
 /// The `k` transactions between two heights whose supplied deltas are most similar to `vector`.
@@ -163,6 +154,7 @@ pub fn similar_transactions(
         position: near.position,
         keys: near.keys,
         score: near.score,
+        shard: None,
     });
     Ok(wire::SimilarTransactions { transactions: transactions.collect() })
 }
@@ -201,6 +193,7 @@ fn near(
         height: near.height.0,
         hash: near.hash.to_string(),
         cosine: near.score,
+        shard: None,
     };
     Ok(wire::Similar { blocks: others.map(near).collect() })
 }
@@ -239,11 +232,13 @@ pub fn drift(
     })
 }
 
-/// A block with its operations and what they wrote.
-#[must_use]
-pub fn block(block: &Block) -> wire::Block {
+/// A block with its operations and what they wrote. [`add_vectors`] and [`add_documents`] complete it.
+///
+/// # Errors
+/// The block's delta is not a valid vector.
+pub fn block(block: &Block) -> Result<wire::Block, ChainError> {
     let header = &block.header;
-    wire::Block {
+    Ok(wire::Block {
         height: header.height.0,
         hash: block.hash().to_string(),
         prev_hash: header.prev_hash.to_string(),
@@ -253,7 +248,25 @@ pub fn block(block: &Block) -> wire::Block {
         proposer: header.proposer.to_string(),
         codebook_epoch: header.codebook_epoch,
         changesets: block.changesets.len(),
-        operations: block.transactions().map(|transaction| operation(transaction, true)).collect(),
+        operations: operations(block),
+        delta: (&header.delta.to_sparse()?).into(),
+        quantized_codes: header.quantized_codes.clone(),
+        documents: BTreeMap::new(),
+    })
+}
+
+/// A block's operations and what they wrote.
+#[must_use]
+pub fn operations(block: &Block) -> Vec<BlockOperation> {
+    block.transactions().map(|transaction| operation(transaction, true)).collect()
+}
+
+/// Decodes the values of a block that are documents.
+pub fn add_documents(block: &mut wire::Block) {
+    for (position, operation) in block.operations.iter().enumerate() {
+        if let Some(document) = DocumentContents::stored_in(&operation.key, operation.value.as_ref()) {
+            block.documents.insert(position.to_string(), document);
+        }
     }
 }
 
@@ -264,15 +277,6 @@ pub fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
             operation.value = transaction.written().map(|bytes| Data::of(&bytes));
         }
     }
-}
-
-/// As [`block`], with the block's delta and codes.
-pub fn block_with_delta(stored: &Block) -> Result<wire::BlockWithDelta, ChainError> {
-    Ok(wire::BlockWithDelta {
-        block: block(stored),
-        delta: (&stored.header.delta.to_sparse()?).into(),
-        quantized_codes: stored.header.quantized_codes.clone(),
-    })
 }
 
 /// A block as it is announced: with its keys and without what was written.

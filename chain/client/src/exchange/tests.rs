@@ -3,7 +3,7 @@
 use super::*;
 
 fn said(problem: Problem) -> AttemptError {
-    AttemptError::Problem { endpoint: "there".to_owned(), problem }
+    AttemptError::Problem { endpoint: "there".into(), problem, cause: None }
 }
 
 /// The error of a session write whose attempts fail in these ways.
@@ -72,7 +72,7 @@ fn where_one_node_cannot_read_its_data_the_others_are_asked() {
     assert_eq!(tried.next().unwrap().0, endpoints[1]);
     assert_eq!(exchange.preferred(), endpoints[1]);
     let error = runtime.block_on(tried.failed(endpoints[1].clone(), broken())).unwrap_err();
-    assert!(matches!(error, ClientError::Refused(Problem::NodeFailed { .. })));
+    assert!(matches!(error, ClientError::Refused { problem: Problem::NodeFailed { .. }, .. }));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::store::BlockingStore;
 use super::{Ledger, LedgerError, Result};
 use crate::answers::document_writes::{self as writes, RETRIES, Store};
 use crate::answers::documents::{self, DELETION_STEP};
-use crate::wire::{self, Problem, TxCommit, When};
+use crate::wire::{self, Problem, Receipt, When};
 
 impl From<documents::Error> for LedgerError {
     fn from(error: documents::Error) -> Self {
@@ -89,7 +89,7 @@ impl Ledger {
         &self,
         collection: &str,
         documents: impl IntoIterator<Item = (String, wire::NewDocument)>,
-    ) -> Result<Vec<TxCommit>> {
+    ) -> Result<Vec<Receipt>> {
         let (mut batches, mut bytes) = (Vec::<Vec<Operation>>::new(), 0);
         for (id, document) in documents {
             let operation = document.into_operation(document_key(collection, &id).map_err(Problem::from)?)?;
@@ -120,7 +120,7 @@ impl Ledger {
         &self,
         collection: &str,
         update: &wire::DocumentUpdate,
-    ) -> Result<Option<TxCommit>> {
+    ) -> Result<Option<Receipt>> {
         match self.with_store(async |store| writes::update(store, collection, update).await) {
             Err(LedgerError::Invalid(Problem::NoValue { .. })) => Ok(None),
             done => done.map(Some),

@@ -7,7 +7,7 @@ use tensor_chain::{
 };
 
 use crate::answers::QueryError;
-use crate::error::{ClientError, with_cause};
+use crate::error::ClientError;
 use crate::wire::{Problem, Refused};
 
 /// Why a call of a [`Ledger`](super::Ledger) failed. The variants depend on where the ledger is, and
@@ -16,14 +16,8 @@ use crate::wire::{Problem, Refused};
 #[non_exhaustive]
 pub enum LedgerError {
     /// A request to a cluster failed.
-    #[error("{error}")]
-    #[non_exhaustive]
-    Cluster {
-        /// How it ended.
-        error: Box<ClientError>,
-        /// The specific cause, if a node named one.
-        cause: Option<Refused>,
-    },
+    #[error(transparent)]
+    Cluster(Box<ClientError>),
     /// An argument is invalid.
     #[error(transparent)]
     Invalid(#[from] Problem),
@@ -82,7 +76,7 @@ impl LedgerError {
     #[must_use]
     pub fn kind(&self) -> Kind {
         match self {
-            Self::Cluster { error, cause } => of_cluster(error, cause.as_ref()),
+            Self::Cluster(error) => of_cluster(error),
             Self::Chain(error)
             | Self::Commit(CommitError::Failed(error))
             | Self::Vector(VectorError::Chain(error))
@@ -102,7 +96,7 @@ impl LedgerError {
     #[must_use]
     pub fn refused(&self) -> Option<Refused> {
         match self {
-            Self::Cluster { cause, .. } => cause.clone(),
+            Self::Cluster(error) => error.refused(),
             Self::Commit(CommitError::Refused(refusal))
             | Self::Chain(ChainError::TransactionFailed(TransactionFailure::Refused(refusal))) => {
                 Refused::from_refusal(refusal)
@@ -127,7 +121,7 @@ impl LedgerError {
     #[doc(hidden)]
     #[must_use]
     pub fn problem(&self) -> Option<&Problem> {
-        if let Self::Cluster { error, .. } = self { error.problem() } else { None }
+        if let Self::Cluster(error) = self { error.problem() } else { None }
     }
 
     /// Whether the node is of a version without this route.
@@ -137,33 +131,25 @@ impl LedgerError {
         self.problem() == Some(&Problem::NoSuchRoute)
     }
 
-    /// Awaits a client's request, and gives its error the cause that the node sent.
-    #[doc(hidden)]
-    pub async fn catch<T>(request: impl Future<Output = Result<T, ClientError>>) -> Result<T, Self> {
-        let (outcome, cause) = with_cause(request).await;
-        outcome.map_err(|error| Self::Cluster { error: Box::new(error), cause })
-    }
-
     pub(super) fn invalid(what: &str, reason: impl ToString) -> Self {
         Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() }.into()
     }
 }
 
-/// The response is gone by now, so the cause is that of [`ClientError::refused`].
 impl From<ClientError> for LedgerError {
     fn from(error: ClientError) -> Self {
-        Self::Cluster { cause: error.refused(), error: Box::new(error) }
+        Self::Cluster(Box::new(error))
     }
 }
 
-fn of_cluster(error: &ClientError, cause: Option<&Refused>) -> Kind {
+fn of_cluster(error: &ClientError) -> Kind {
     use Problem as P;
-    match (error, cause) {
+    match (error, error.refused()) {
         (_, Some(Refused::Unauthenticated | Refused::Forbidden { .. } | Refused::OutOfScope { .. })) => {
             Kind::Denied
         }
         (_, Some(Refused::Aborted { .. } | Refused::AdditionConflict { .. })) => Kind::Conflict,
-        (ClientError::Refused(problem), _) => match problem {
+        (ClientError::Refused { problem, .. }, _) => match problem {
             P::KeyConflict { .. } | P::DeltaConflict { .. } | P::BeginOutOfRange { .. } => Kind::Conflict,
             P::KeyAbsent { .. } | P::ValueDiffers { .. } | P::LongValueDiffers { .. } => Kind::Condition,
             P::AdminDisabled => Kind::Denied,

@@ -11,7 +11,7 @@ mod store;
 mod writes;
 
 use std::path::Path;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -185,11 +185,10 @@ impl Ledger {
     }
 
     /// Not generic, so that it is compiled once.
-    fn wait(&self, node: &Node, request: Pin<Box<dyn Request<()> + '_>>) -> Result<()> {
-        let mut request = pin!(LedgerError::catch(request));
+    fn wait(&self, node: &Node, mut request: Pin<Box<dyn Request<()> + '_>>) -> Result<()> {
         loop {
             match node.wait(async { timeout(Duration::from_millis(100), &mut request).await }) {
-                Ok(outcome) => return outcome,
+                Ok(outcome) => return Ok(outcome?),
                 Err(_) => self.interrupt.map_or(Ok(()), |check| check()).map_err(LedgerError::Interrupted)?,
             }
         }

@@ -9,7 +9,7 @@ use tensor_kernels::SparseVec;
 
 use super::{Ledger, LedgerError, Result};
 use crate::at::At;
-use crate::wire::{self, InShard, When};
+use crate::wire::{self, When};
 use crate::{Found, answers};
 
 /// One state of a ledger, which a transaction reads and begins at.
@@ -78,18 +78,18 @@ impl Ledger {
             State::Token(token) if self.chain().is_none() => {
                 self.ask(|client| client.get_at_token(key, token))?.value
             }
-            _ => self.find(key, Some(state.height()?))?.item.value,
+            _ => self.find(key, Some(state.height()?))?.value,
         })
     }
 
     /// A value, with the height and the shard that it was read from.
     #[doc(hidden)]
-    pub fn find(&self, key: &str, at: Option<u64>) -> Result<InShard<Found>> {
+    pub fn find(&self, key: &str, at: Option<u64>) -> Result<Found> {
         let local = |chain: &TensorChain| {
             let height = at.unwrap_or(chain.height().0);
-            Ok(InShard::new(Found { value: chain.get_at(key, Height(height))?, height }, None))
+            Ok(Found { value: chain.get_at(key, Height(height))?, height, shard: None })
         };
-        self.either(local, |client| client.located().get(key, at))
+        self.either(local, |client| client.get_with(key, at, client.consistency))
     }
 
     /// Returns the vector of a key, now or at a height. Another value is refused as [`wire::Refused::NotAVector`].
@@ -113,53 +113,48 @@ impl Ledger {
     }
 
     /// Returns the operations on a key from a height on: all, or up to the block in which they reach `limit`.
-    pub fn history(&self, key: &str, from: u64, limit: Option<NonZeroUsize>) -> Result<wire::TimedHistory> {
-        let mut all = wire::TimedHistory { key: key.to_owned(), changes: Vec::new(), next: Some(from) };
+    pub fn history(&self, key: &str, from: u64, limit: Option<NonZeroUsize>) -> Result<wire::History> {
+        let mut all =
+            wire::History { key: key.to_owned(), changes: Vec::new(), next: Some(from), pruned_below: None };
         while let Some(from) = all.next.filter(|_| limit.is_none_or(|limit| all.changes.len() < limit.get()))
         {
             let left = limit.and_then(|limit| NonZeroUsize::new(limit.get() - all.changes.len()));
             let page = self.either(
-                |chain| Ok(answers::timed_history(chain, key, Height(from), left)?),
-                |client| client.timed_history(key, from, left),
+                |chain| Ok(answers::history(chain, key, Height(from), left)?),
+                |client| client.history(key, from, left),
             )?;
             all.changes.extend(page.changes);
             all.next = page.next;
+            all.pruned_below = all.pruned_below.or(page.pruned_below);
         }
         Ok(all)
     }
 
     /// Returns the keys whose vectors are nearest to the query's, exactly.
-    pub fn nearest(&self, query: &wire::NearestQuery) -> Result<wire::MergedNearest> {
+    pub fn nearest(&self, query: &wire::NearestQuery) -> Result<wire::Nearest> {
         let local = |chain| {
             let wire::NearestQuery { vector, k, metric, prefix, at } = query;
             let at = Some(height_of(chain, at.as_ref())?);
-            let found = answers::nearest(chain, &sparse(vector)?, *k, (*metric).into(), prefix, at)?;
-            Ok(wire::MergedNearest { height: found.height, token: None, results: unsharded(found.results) })
+            Ok(answers::nearest(chain, &sparse(vector)?, *k, (*metric).into(), prefix, at)?)
         };
-        self.either(local, |client| client.located().nearest(query))
+        self.either(local, |client| client.nearest(query))
     }
 
     /// Returns the transactions whose supplied deltas are most similar to the query's vector.
-    pub fn similar_transactions(&self, query: &wire::DeltaQuery) -> Result<wire::MergedTransactions> {
+    pub fn similar_transactions(&self, query: &wire::DeltaQuery) -> Result<wire::SimilarTransactions> {
         let local = |chain| {
             let wire::DeltaQuery { vector, k, prefix, from, to, .. } = query;
-            let found =
-                answers::similar_transactions(chain, &sparse(vector)?, *k, prefix.as_deref(), *from, *to)?;
-            Ok(wire::MergedTransactions { transactions: unsharded(found.transactions) })
+            Ok(answers::similar_transactions(chain, &sparse(vector)?, *k, prefix.as_deref(), *from, *to)?)
         };
-        self.either(local, |client| client.located().similar_transactions(query))
+        self.either(local, |client| client.similar_transactions(query))
     }
 
     /// The `k` blocks whose deltas are most similar to a vector.
     #[doc(hidden)]
-    pub fn similar_blocks(&self, vector: &SparseVec, k: usize) -> Result<wire::MergedSimilar> {
+    pub fn similar_blocks(&self, vector: &SparseVec, k: usize) -> Result<wire::Similar> {
         self.either(
-            |chain| {
-                Ok(wire::MergedSimilar {
-                    blocks: unsharded(answers::similar_to_vector(chain, vector, k)?.blocks),
-                })
-            },
-            |client| client.located().similar_to_vector(vector.to_dense(), k),
+            |chain| Ok(answers::similar_to_vector(chain, vector, k)?),
+            |client| client.similar_to_vector(vector.to_dense(), k),
         )
     }
 
@@ -229,8 +224,4 @@ pub(super) fn height_of(chain: &TensorChain, at: Option<&When>) -> Result<Height
 
 pub(super) fn sparse(vector: &wire::Vector) -> Result<SparseVec> {
     vector.clone().into_sparse().map_err(|error| LedgerError::invalid("vector", error))
-}
-
-fn unsharded<T>(items: Vec<T>) -> Vec<InShard<T>> {
-    items.into_iter().map(|item| InShard::new(item, None)).collect()
 }

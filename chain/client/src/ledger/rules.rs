@@ -7,7 +7,7 @@ use tensor_chain::{Changeset, CommitError, GlobalCodebook, TensorChain, codebook
 use super::writes::commit;
 use super::{Ledger, LedgerError, Result};
 use crate::answers;
-use crate::wire::{self, TxCommit};
+use crate::wire::{self, Receipt};
 
 impl Ledger {
     /// Returns the rules that every commit must satisfy.
@@ -16,19 +16,16 @@ impl Ledger {
     }
 
     /// Adds a rule, or replaces the one of its name. It applies to later writes. Needs the admin role.
-    pub fn put_rule(&self, rule: &wire::Rule) -> Result<TxCommit> {
+    pub fn put_rule(&self, rule: &wire::Rule) -> Result<Receipt> {
         self.run(
             |chain| change(chain, || answers::put_rule(chain, rule.clone())),
-            |admin| async { admin.put_rule(rule).await.map(committed) },
+            |admin| admin.put_rule(rule),
         )
     }
 
     /// Removes a rule. Needs the admin role.
-    pub fn remove_rule(&self, name: &str) -> Result<TxCommit> {
-        self.run(
-            |chain| change(chain, || answers::remove_rule(chain, name)),
-            |admin| async { admin.remove_rule(name).await.map(committed) },
-        )
+    pub fn remove_rule(&self, name: &str) -> Result<Receipt> {
+        self.run(|chain| change(chain, || answers::remove_rule(chain, name)), |admin| admin.remove_rule(name))
     }
 
     /// Returns what rules would have refused in the history. It changes nothing.
@@ -61,10 +58,7 @@ impl Ledger {
 }
 
 /// Edits the contract again whenever another thread has changed it first, as a node does.
-fn change(
-    chain: &TensorChain,
-    edit: impl Fn() -> Result<Changeset, answers::QueryError>,
-) -> Result<TxCommit> {
+fn change(chain: &TensorChain, edit: impl Fn() -> Result<Changeset, answers::QueryError>) -> Result<Receipt> {
     loop {
         match commit(chain, edit()?) {
             Err(LedgerError::Commit(CommitError::Refused(Refusal::ContractRecord(RecordFault::Epoch {
@@ -78,8 +72,4 @@ fn change(
 fn install(chain: &TensorChain, codebook: &GlobalCodebook) -> Result<wire::Installed> {
     let (receipt, installed) = chain.install_codebook(codebook)?;
     Ok(wire::Installed::new(answers::receipt(receipt), installed.epoch()))
-}
-
-fn committed(receipt: wire::Receipt) -> TxCommit {
-    TxCommit::new(wire::Commit::new(receipt, &[]), None)
 }

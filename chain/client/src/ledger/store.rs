@@ -15,7 +15,7 @@ use crate::answers::document_writes::Store;
 use crate::answers::keys_at;
 use crate::request::Request;
 use crate::transactions::post_tx;
-use crate::wire::{self, Problem, Refused, Tx, TxCommit, When, WriteBatch};
+use crate::wire::{self, Problem, Receipt, Refused, Tx, When, WriteBatch};
 
 /// Its methods block, so their futures are ready when they are first polled.
 pub(super) struct BlockingStore(Ledger);
@@ -23,7 +23,7 @@ pub(super) struct BlockingStore(Ledger);
 impl Ledger {
     /// Commits operations that depend on no read, exactly once even if the leader changes.
     #[doc(hidden)]
-    pub fn commit_once(&self, operations: Vec<wire::WriteOperation>) -> Result<TxCommit> {
+    pub fn commit_once(&self, operations: Vec<wire::WriteOperation>) -> Result<Receipt> {
         let batch = WriteBatch::new(operations);
         if self.chain().is_some() {
             return self.commit(batch, None);
@@ -43,7 +43,7 @@ impl Ledger {
 }
 
 impl BlockingStore {
-    fn send_in_session(&self, request: &Request) -> Result<TxCommit> {
+    fn send_in_session(&self, request: &Request) -> Result<Receipt> {
         let idle = || self.0.idle_sessions.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             let reused = idle().pop();
@@ -91,15 +91,14 @@ impl Store for BlockingStore {
         }
     }
 
-    async fn keys(&self, prefix: &str, after: Option<String>, limit: usize) -> Result<wire::KeyPage> {
+    async fn keys(&self, prefix: &str, after: Option<String>, limit: usize) -> Result<wire::Keys> {
         let params = [
             ("prefix", Some(prefix.to_owned())),
             ("after", after.clone()),
             ("limit", Some(limit.to_string())),
         ];
-        let local = |chain: &TensorChain| {
-            Ok(wire::KeyPage::new(keys_at(chain, prefix, after.as_deref(), limit, chain.height())?, None))
-        };
+        let local =
+            |chain: &TensorChain| Ok(keys_at(chain, prefix, after.as_deref(), limit, chain.height())?);
         self.0.either(local, |client| client.look_up("/v1/kv", params))
     }
 
@@ -107,7 +106,7 @@ impl Store for BlockingStore {
         self.0.list_documents(name, &selection)
     }
 
-    async fn commit(&self, changeset: Changeset, begin: Option<&When>) -> Result<TxCommit> {
+    async fn commit(&self, changeset: Changeset, begin: Option<&When>) -> Result<Receipt> {
         match (self.0.chain(), begin) {
             (Some(chain), _) => commit(chain, changeset),
             (None, Some(When::Time(token))) => {

@@ -1,4 +1,4 @@
-//! Writes. Each is durable when it returns its [`TxCommit`].
+//! Writes. Each is durable when it returns its [`Receipt`].
 
 use std::sync::Arc;
 
@@ -8,59 +8,59 @@ use tensor_kernels::DeltaVector;
 use super::reads::sparse;
 use super::{Ledger, Result, State};
 use crate::text::Data;
-use crate::wire::{self, Tx, TxCommit, Vector, WriteBatch, WriteOperation};
+use crate::wire::{self, Receipt, Tx, Vector, WriteBatch, WriteOperation};
 use crate::{ClientError, answers};
 
 impl Ledger {
     /// Writes a value.
-    pub fn put(&self, key: &str, value: impl AsRef<[u8]>) -> Result<TxCommit> {
+    pub fn put(&self, key: &str, value: impl AsRef<[u8]>) -> Result<Receipt> {
         let data = value.as_ref();
         self.either(
             |chain| commit_one(chain, Operation::Put { key: key.into(), data: data.into() }),
-            |client| client.located().put(key, data),
+            |client| client.put(key, data),
         )
     }
 
     /// Writes a vector of the ledger's dimension. It is stored in 16-bit fixed point.
-    pub fn put_vector(&self, key: &str, vector: &[f32]) -> Result<TxCommit> {
+    pub fn put_vector(&self, key: &str, vector: &[f32]) -> Result<Receipt> {
         let local = |chain| {
             let vector = Vector::Dense(vector.to_vec());
             answers::check_dimension(chain, &sparse(&vector)?)?;
             self.commit(WriteBatch::new(vec![WriteOperation::Embed { key: key.into(), vector }]), None)
         };
-        self.either(local, |client| client.located().put_vector(key, vector))
+        self.either(local, |client| client.put_vector(key, vector))
     }
 
-    /// Adds a vector to the one that a key holds. [`wire::Commit::merges`] says how it merged.
-    pub fn add(&self, key: &str, addition: &wire::Add) -> Result<TxCommit> {
+    /// Adds a vector to the one that a key holds. [`Receipt::merges`] says how it merged.
+    pub fn add(&self, key: &str, addition: &wire::Add) -> Result<Receipt> {
         let local = |chain| {
             answers::check_dimension(chain, &sparse(&addition.vector)?)?;
             self.commit(addition.clone().into_batch(key), None)
         };
-        self.either(local, |client| client.located().add(key, addition))
+        self.either(local, |client| client.add(key, addition))
     }
 
     /// Deletes a key, if it exists. Its history remains.
-    pub fn delete(&self, key: &str) -> Result<TxCommit> {
+    pub fn delete(&self, key: &str) -> Result<Receipt> {
         self.either(
             |chain| commit_one(chain, Operation::Delete { key: key.into() }),
-            |client| client.located().delete(key),
+            |client| client.delete(key),
         )
     }
 
     /// Compare and swap: writes `new` if the value is `expected`. `None` means that the key must not exist.
-    pub fn cas(&self, key: &str, expected: Option<&[u8]>, new: &[u8]) -> Result<TxCommit> {
+    pub fn cas(&self, key: &str, expected: Option<&[u8]>, new: &[u8]) -> Result<Receipt> {
         let swap = || Operation::CompareAndSwap {
             key: key.into(),
             expected: expected.map(Vec::from),
             new: new.into(),
         };
-        self.either(|chain| commit_one(chain, swap()), |client| client.located().cas(key, expected, new))
+        self.either(|chain| commit_one(chain, swap()), |client| client.cas(key, expected, new))
     }
 
     /// Commits operations atomically, also across shards. `begin` takes the place of the batch's begin height: the
     /// commit conflicts if a key that it writes, or lists as read, was written since that state.
-    pub fn commit(&self, mut batch: WriteBatch, begin: Option<&State>) -> Result<TxCommit> {
+    pub fn commit(&self, mut batch: WriteBatch, begin: Option<&State>) -> Result<Receipt> {
         if let (None, Some(State::Token(token))) = (self.chain(), begin) {
             let WriteBatch { reads, ops, embedding, .. } = batch;
             let tx = Tx { begin: Some(token.clone()), reads, embedding, ..Tx::new(ops) };
@@ -69,7 +69,7 @@ impl Ledger {
         batch.begin_height = begin.map(State::height).transpose()?.or(batch.begin_height);
         match self.chain() {
             Some(chain) => commit(chain, batch.into_changeset()?),
-            None => self.ask(|client| client.located().commit_batch(&batch)),
+            None => self.ask(|client| client.commit_batch(&batch)),
         }
     }
 
@@ -85,17 +85,16 @@ impl Ledger {
     /// Commits changesets without additions in order, each exactly once. With a token in place of their begin heights
     /// they may span shards, and the outcomes end with the first failure.
     #[doc(hidden)]
-    pub fn commit_all(&self, changesets: &[Changeset], token: Option<&str>) -> Result<Vec<Result<TxCommit>>> {
+    pub fn commit_all(&self, changesets: &[Changeset], token: Option<&str>) -> Result<Vec<Result<Receipt>>> {
         if let Some(chain) = self.chain() {
             let outcomes = chain.commit_changesets(changesets)?.into_iter();
-            return Ok(outcomes.map(|outcome| Ok(TxCommit::new(answers::commit(outcome?), None))).collect());
+            return Ok(outcomes.map(|outcome| Ok(answers::commit(outcome?))).collect());
         }
         let session = self.session.as_ref().ok_or(wire::Problem::SessionExpired)?;
         let batches = changesets.iter().map(batch);
         let Some(token) = token else {
             let outcomes = self.ask(|_| session.commit_batches(batches.collect()))?.into_iter();
-            let receipt = |commit| TxCommit::new(commit, session.client().shard);
-            return Ok(outcomes.map(|outcome| Ok(receipt(outcome.map_err(ClientError::Refused)?))).collect());
+            return Ok(outcomes.map(|outcome| Ok(outcome.map_err(ClientError::from)?)).collect());
         };
         let mut outcomes = Vec::new();
         for WriteBatch { begin_height, ops, .. } in batches {
@@ -111,7 +110,7 @@ impl Ledger {
 }
 
 /// Sends a transaction again if it was aborted, as one across shards is when its coordinator dies.
-pub(super) fn retrying_aborts(send: impl Fn() -> Result<TxCommit>) -> Result<TxCommit> {
+pub(super) fn retrying_aborts(send: impl Fn() -> Result<Receipt>) -> Result<Receipt> {
     let mut retries = 0..answers::document_writes::RETRIES;
     loop {
         match send() {
@@ -123,11 +122,11 @@ pub(super) fn retrying_aborts(send: impl Fn() -> Result<TxCommit>) -> Result<TxC
     }
 }
 
-pub(super) fn commit(chain: &TensorChain, changeset: Changeset) -> Result<TxCommit> {
-    Ok(TxCommit::new(answers::commit(chain.commit_changeset_detailed(changeset)?), None))
+pub(super) fn commit(chain: &TensorChain, changeset: Changeset) -> Result<Receipt> {
+    Ok(answers::commit(chain.commit_changeset_detailed(changeset)?))
 }
 
-fn commit_one(chain: &TensorChain, operation: Operation) -> Result<TxCommit> {
+fn commit_one(chain: &TensorChain, operation: Operation) -> Result<Receipt> {
     commit(chain, Changeset::new(None, [].into(), vec![operation], None).map_err(ChainError::from)?)
 }
 

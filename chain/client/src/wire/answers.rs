@@ -1,48 +1,17 @@
 //! Response types, shared by the HTTP API and by commands on a local directory. `Serialize` gives the JSON
 //! output and `Display` the table output.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::problem::ProblemBody;
+use super::additions::Added;
+use super::readable::DocumentContents;
 use super::requests::OperationName;
+use super::search::write_shard;
+use super::vector::SparseVector;
 use crate::text::Data;
-
-/// The block in which a write was committed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Receipt {
-    /// Height of the block that contains the write.
-    pub height: u64,
-    /// Hash of that block.
-    pub hash: String,
-}
-
-impl fmt::Display for Receipt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "block {} {}", self.height, self.hash)
-    }
-}
-
-/// The results of several batches, in request order.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Outcomes {
-    /// One result per batch.
-    pub outcomes: Vec<Outcome>,
-}
-
-/// The result of one batch, in the same form as the response to a single batch.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(untagged)]
-pub enum Outcome {
-    /// The batch is committed and durable.
-    Durable(Receipt),
-    /// The batch was refused, or its outcome is unknown.
-    Refused(ProblemBody),
-}
 
 /// A new client session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,26 +21,21 @@ pub struct Session {
     pub client_id: String,
 }
 
-/// The response to beginning a transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Begun {
-    /// The transaction's snapshot height. Pass it as `?at=` in each read and as `begin_height` in the batch.
-    pub height: u64,
-}
-
 /// One page of existing keys, in ascending order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Keys {
-    /// Height of the state.
+    /// Height of the state; 0 if the keys are from all shards.
     pub height: u64,
     /// The keys.
     pub keys: Vec<String>,
     /// True if there are more keys. To get them, repeat the request with `after` set to the last key and
-    /// `at` set to `height`.
+    /// `at` set to `token`, or else to `height`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
+    /// If the keys are from all shards: the token of the state that was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
 }
 
 impl fmt::Display for Keys {
@@ -81,7 +45,7 @@ impl fmt::Display for Keys {
 }
 
 /// One page of the operations on a key, oldest first.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct History {
     /// The key.
@@ -91,10 +55,13 @@ pub struct History {
     /// If there are more operations, the `from` value of the next page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
+    /// The horizon, if the history was requested from its start and the operations below that height have been pruned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pruned_below: Option<u64>,
 }
 
 /// One operation on a key.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Change {
     /// Height of its block.
@@ -104,18 +71,14 @@ pub struct Change {
     /// The value written. Omitted for deletions and vectors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Data>,
-}
-
-impl fmt::Display for History {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Change { height, operation, value } in &self.changes {
-            match value {
-                Some(value) => writeln!(f, "{height:>8}  {operation:<7} {value}")?,
-                None => writeln!(f, "{height:>8}  {operation}")?,
-            }
-        }
-        Ok(())
-    }
+    /// Timestamp of its block, in milliseconds since 1970-01-01 UTC.
+    pub timestamp_ms: u64,
+    /// Present if the operation is an addition. Its `operation` is then `embed`, the write of the sum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addition: Option<Added>,
+    /// Present if the value is a document.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub document: Option<DocumentContents>,
 }
 
 /// A proof of a key's value or absence, in the format that `tensorchain verify-proof` reads.
@@ -155,13 +118,18 @@ pub struct Near {
     pub hash: String,
     /// Cosine similarity between its delta and the query.
     pub cosine: f64,
+    /// The shard that its height refers to. Omitted on a cluster without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
 }
 
 impl fmt::Display for Similar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.blocks
-            .iter()
-            .try_for_each(|Near { height, hash, cosine }| writeln!(f, "{height:>8} {hash} {cosine:>8.4}"))
+        for Near { height, hash, cosine, shard } in &self.blocks {
+            write_shard(f, *shard)?;
+            writeln!(f, "{height:>8} {hash} {cosine:>8.4}")?;
+        }
+        Ok(())
     }
 }
 
@@ -215,7 +183,7 @@ impl fmt::Display for Drift {
 }
 
 /// A block.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Block {
     /// Its height: the number of blocks before it.
@@ -238,6 +206,13 @@ pub struct Block {
     pub changesets: usize,
     /// Their operations, in order.
     pub operations: Vec<BlockOperation>,
+    /// The sum of its transactions' deltas, each component rounded to f32.
+    pub delta: SparseVector,
+    /// The codebook entries nearest to the delta. Empty without a codebook.
+    pub quantized_codes: Vec<u16>,
+    /// The values that are documents, by their position in `operations`. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub documents: BTreeMap<String, DocumentContents>,
 }
 
 /// One operation of a block.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::codebooks::{self, TrainOptions};
 use tensor_chain::{CodebookError, GlobalCodebook};
 
-use super::answers::Receipt;
+use super::receipt::Receipt;
 use super::scope::{Errors, Scanned, Scope, VectorKind};
 use super::search::MetricName;
 
@@ -38,7 +38,7 @@ impl TryFrom<CodebookFile> for GlobalCodebook {
     }
 }
 
-/// Response of `PUT /v1/codebook`. It is also a valid [`Receipt`].
+/// Response of `PUT /v1/codebook`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]

@@ -68,6 +68,7 @@ pub fn pattern_key<'a>(citations: impl IntoIterator<Item = &'a str>) -> String {
 /// Response to a write or a deletion in the CRDT store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
 pub struct CrdtReceipt {
     /// The id of the node on which the write is durable. A retry with an idempotency key must go to this node.
     pub node: String,
@@ -75,6 +76,20 @@ pub struct CrdtReceipt {
     pub applied: bool,
     /// Always false: no quorum has confirmed the write, and no block contains it.
     pub ledger: bool,
+    /// The id of the entry that was appended to a log. Omitted for other writes, and for a repeated one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// That entry's sequence number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<u64>,
+}
+
+impl CrdtReceipt {
+    /// Creates the receipt of a write that appended nothing to a log.
+    #[must_use]
+    pub const fn new(node: String, applied: bool) -> Self {
+        Self { node, applied, ledger: false, id: None, sequence: None }
+    }
 }
 
 /// Response of `GET /v1/crdt/{key}`.

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::CrdtReceipt;
-
 /// Response of `GET /v1/crdt-log/{key}`: one page of entries, oldest first, and the size of the whole log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -38,28 +36,6 @@ pub struct CrdtLogEntry {
     pub timestamp_ms: u64,
     /// What was appended.
     pub value: Value,
-}
-
-/// Response of `POST /v1/crdt/{key}`. It is also a valid [`CrdtReceipt`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct CrdtWritten {
-    /// Where the write is durable.
-    #[serde(flatten)]
-    pub receipt: CrdtReceipt,
-    /// The [id](CrdtLogEntry::id) of the entry that was appended to a log. Omitted for other writes, and for a repeated one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<String>,
-    /// Its [sequence number](CrdtLogEntry::sequence).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sequence: Option<u64>,
-}
-
-impl From<CrdtReceipt> for CrdtWritten {
-    fn from(receipt: CrdtReceipt) -> Self {
-        Self { receipt, id: None, sequence: None }
-    }
 }
 
 /// Body of `POST /v1/crdt-trim/{key}`: the oldest entries, which are to be removed.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::answers::Receipt;
+use super::receipt::Receipt;
 
 /// The ledger key that holds the latest checkpoint of the CRDT store. Only the admin role can write it.
 pub const CRDT_CHECKPOINT_KEY: &str = "_crdt:checkpoint";

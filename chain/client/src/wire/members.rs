@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The view of the responding node. It needs no quorum and changes no vote.
+/// Response of `GET /v1/members`: the view of the responding node. It needs no quorum and changes no vote.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Members {
@@ -14,6 +14,9 @@ pub struct Members {
     pub members: Vec<GossipMember>,
     /// Whether the responding node can reach a quorum of the voters.
     pub partition: Partition,
+    /// True while `quorum_reachable` rests on voters that the responding node has not heard from since it started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partition_unknown: bool,
 }
 
 /// A member as gossip knows it.
@@ -28,51 +31,11 @@ pub struct GossipMember {
     pub incarnation: u64,
     /// The round trip to it in milliseconds; null for the responding node and before the first measurement.
     pub rtt_ms: Option<f64>,
-}
-
-/// Response of `GET /v1/members`. It is also a valid [`Members`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct DetailedMembers {
-    /// The id of the responding node.
-    pub node: String,
-    /// The members, including the responding node, sorted by node id.
-    pub members: Vec<DetailedMember>,
-    /// Whether the responding node can reach a quorum of the voters.
-    pub partition: Partition,
-    /// True while `quorum_reachable` rests on voters that the responding node has not heard from since it started.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub partition_unknown: bool,
-}
-
-impl DetailedMembers {
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn new(node: String, members: Vec<DetailedMember>, partition: Partition) -> Self {
-        Self { node, members, partition, partition_unknown: false }
-    }
-}
-
-/// A member, with what nodes of earlier releases leave out.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct DetailedMember {
-    /// Its id, state and round trip.
-    #[serde(flatten)]
-    pub member: GossipMember,
     /// Whether the responding node has heard from it since it started. Until then `healthy` only means that no probe
     /// has failed yet.
-    pub heard: Option<bool>,
+    pub heard: bool,
     /// The least by which its wall clock is ahead of the responding node's, in milliseconds; negative if it is behind.
     pub clock_offset_ms: Option<i64>,
-}
-
-impl From<GossipMember> for DetailedMember {
-    fn from(member: GossipMember) -> Self {
-        Self { member, heard: None, clock_offset_ms: None }
-    }
 }
 
 /// Whether a member responds to probes.
@@ -132,21 +95,13 @@ impl Partition {
 
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let members = self.members.iter().cloned().map(DetailedMember::from).collect();
-        DetailedMembers::new(self.node.clone(), members, self.partition).fmt(f)
-    }
-}
-
-impl fmt::Display for DetailedMembers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         /// Smaller differences of clocks are usual, and harmless.
         const NOTABLE_MS: u64 = 1_000;
         writeln!(f, "node          state    incarnation  round trip")?;
-        for DetailedMember { member, heard, clock_offset_ms } in &self.members {
-            let GossipMember { node, state, incarnation, rtt_ms } = member;
+        for GossipMember { node, state, incarnation, rtt_ms, heard, clock_offset_ms } in &self.members {
             let unmeasured = if *node == self.node { "this node" } else { "-" };
             let round_trip = rtt_ms.map_or(unmeasured.to_owned(), |ms| format!("{ms:.1} ms"));
-            let is_unknown = *state == MemberState::Healthy && *heard == Some(false);
+            let is_unknown = *state == MemberState::Healthy && !heard;
             let state = if is_unknown { "unknown" } else { state.name() };
             write!(f, "{node:<12.12}  {state:<7}  {incarnation:>11}  {round_trip:>10}")?;
             match clock_offset_ms.filter(|ms| ms.unsigned_abs() >= NOTABLE_MS) {

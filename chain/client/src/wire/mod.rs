@@ -18,12 +18,12 @@ mod documents;
 mod drift;
 mod local_codebook;
 mod members;
-mod merged;
 mod node;
 mod parameters;
 mod past;
 mod problem;
 mod readable;
+mod receipt;
 mod refused;
 mod requests;
 mod retention;
@@ -38,10 +38,10 @@ mod vector;
 mod version;
 mod write_batch;
 
-pub use additions::{Add, Added, Commit, CommitOutcome, CommitOutcomes, Merge};
+pub use additions::{Add, Added, Merge};
 pub use answers::{
-    Begun, Block, BlockOperation, BlockSeen, Change, CodebookUsed, Drift, History, Keys, Near, Outcome,
-    Outcomes, Proof, Receipt, Session, Similar,
+    Block, BlockOperation, BlockSeen, Change, CodebookUsed, Drift, History, Keys, Near, Proof, Session,
+    Similar,
 };
 pub use audit::{SignerKey, SignerKeys};
 pub use cluster::{ClusterView, MemberView};
@@ -50,7 +50,7 @@ pub use contract::{Contract, ContractCheck, ContractQuery, Finding, RuleTally};
 pub use crdt::{
     CrdtKey, CrdtKeys, CrdtReceipt, CrdtValue, CrdtWrite, Pattern, PatternVersion, Resolution, pattern_key,
 };
-pub use crdt_log::{CrdtChange, CrdtChanges, CrdtLog, CrdtLogEntry, CrdtTrim, CrdtWritten};
+pub use crdt_log::{CrdtChange, CrdtChanges, CrdtLog, CrdtLogEntry, CrdtTrim};
 pub use crdt_search::{Duplicate, Duplicates, NearPattern, NearestPatterns, PatternQuery};
 pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use device::DeviceUse;
@@ -61,29 +61,28 @@ pub use documents::{
 };
 pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition, Percentile};
 pub use local_codebook::{LocalCodebook, LocalEntry};
-pub use members::{DetailedMember, DetailedMembers, GossipMember, MemberState, Members, Partition};
-pub use merged::{InShard, KeyPage, MergedNearest, MergedSimilar, MergedTransactions};
+pub use members::{GossipMember, MemberState, Members, Partition};
 pub use node::{
     Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status, TicketInfo, TicketList,
 };
-pub use parameters::{Conflict, Parameters, StatusWithParameters};
-pub use past::{HeightAtTime, TimedChange, TimedHistory};
+pub use parameters::{Conflict, Parameters};
+pub use past::HeightAtTime;
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
-#[doc(hidden)]
-pub use readable::{DocumentContents, ReadableChange};
-pub use refused::{Refused, RefusedBody, RefusedDetail};
-pub use requests::{BatchError, Cas, OperationName, SimilarQuery, parse_vector};
+pub use readable::DocumentContents;
+pub use receipt::{Outcome, Outcomes, Receipt};
+pub use refused::Refused;
+pub use requests::{BatchError, Cas, OperationName, parse_vector};
 pub use retention::{Pruning, PruningReport, Usage};
 pub use rule::{InvalidRule, Rule, RuleBody, Shape, Subject};
 pub use scope::{Errors, Scanned, Scope, VectorKind};
 pub use search::{
-    BlockWithDelta, DeltaQuery, MetricName, NearKey, NearTransaction, Nearest, NearestQuery, PutVector,
-    SimilarBy, SimilarTransactions, VectorValue, When,
+    DeltaQuery, MetricName, NearKey, NearTransaction, Nearest, NearestQuery, PutVector, SimilarBy,
+    SimilarTransactions, VectorValue, When,
 };
 pub use shards::{LeftKey, RepairedKeys, Route, RouteQuery, ShardInfo, ShardMap, ShardedGenesis};
 pub use sql::{SqlColumn, SqlError, SqlEvent, SqlRequest, SqlResponse, SqlResult};
 pub use tokens::{CreatedToken, TokenInfo, TokenLimits, TokenList};
-pub use transactions::{Begin, PendingTx, PendingTxs, Tx, TxCommit};
+pub use transactions::{Begin, PendingTx, PendingTxs, Tx};
 pub use vector::{InvalidVector, SparseVector, Vector};
 pub use version::{MemberVersion, Versions};
 pub(crate) use write_batch::fixed_point;

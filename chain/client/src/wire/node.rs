@@ -1,8 +1,12 @@
 //! Status, membership and health responses.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+
+use super::device::DeviceUse;
+use super::parameters::Parameters;
 
 /// Response of `GET /status`: a node's view of itself and the cluster. A log index is omitted if there is no
 /// such entry yet.
@@ -52,6 +56,13 @@ pub struct Status {
     pub uptime_ms: u64,
     /// Its health checks.
     pub health: Health,
+    /// The chain's parameters. Omitted until the node has the genesis block, and by `/v1/cluster`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parameters: Option<Parameters>,
+    /// Where each kernel operation has run, by name. Omitted without a GPU backend, until the first call, and by
+    /// `/v1/cluster`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub device_use: BTreeMap<String, DeviceUse>,
 }
 
 /// A block that a quorum of the voters has signed.

@@ -1,13 +1,8 @@
 //! A chain's parameters, and the explanation of a conflict under them.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use tensor_chain::ConflictExplanation;
 use tensor_kernels::{Decimal, KernelError};
-
-use super::device::DeviceUse;
-use super::node::Status;
 
 /// The dimension and the conflict thresholds of a chain, fixed at genesis.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -48,30 +43,6 @@ impl TryFrom<Parameters> for tensor_chain::Parameters {
         parameters.structural_threshold = decimal("structural_threshold", wire.structural_threshold)?;
         parameters.orthogonal_threshold = decimal("orthogonal_threshold", wire.orthogonal_threshold)?;
         Ok(parameters)
-    }
-}
-
-/// Response of `GET /status`. It is also a valid [`Status`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct StatusWithParameters {
-    /// The node's view of itself and the cluster.
-    #[serde(flatten)]
-    pub status: Status,
-    /// The chain's parameters. Omitted until the node has the genesis block.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parameters: Option<Parameters>,
-    /// Where each kernel operation has run, by name. Omitted without a GPU backend, and until the first call.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub device_use: BTreeMap<String, DeviceUse>,
-}
-
-impl StatusWithParameters {
-    /// Combines the two.
-    #[must_use]
-    pub const fn new(status: Status, parameters: Option<Parameters>) -> Self {
-        Self { status, parameters, device_use: BTreeMap::new() }
     }
 }
 

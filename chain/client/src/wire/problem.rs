@@ -1,9 +1,11 @@
 //! API errors. Node and client share one type, so each error's code, HTTP status and fields are defined once.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use tensor_chain::BEGIN_WINDOW;
 
 use super::node::Leader;
+use super::refused::Refused;
 use crate::text::Data;
 
 /// An API error with its details. In JSON: `{"error": {"code": "value_differs", "message": …, "key": …, …}}`.
@@ -306,20 +308,37 @@ pub struct ProblemBody {
     pub error: ProblemDetail,
 }
 
-/// An error with its message.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// An error with its message and its specific cause.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, thiserror::Error)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[error("{message}")]
+#[non_exhaustive]
 pub struct ProblemDetail {
     /// A human-readable description.
     pub message: String,
     /// The error code and its fields.
     #[serde(flatten)]
     pub problem: Problem,
+    /// The specific error code and its fields, where `code` only approximates them.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "known_cause")]
+    pub cause: Option<Box<Refused>>,
+}
+
+/// A later release may send a cause that this one does not know. The problem still says what to do.
+fn known_cause<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<Refused>>, D::Error> {
+    Ok(serde_json::from_value(Value::deserialize(deserializer)?).ok())
 }
 
 impl From<Problem> for ProblemBody {
     fn from(problem: Problem) -> Self {
-        Self { error: ProblemDetail { message: problem.to_string(), problem } }
+        Self { error: ProblemDetail { message: problem.to_string(), problem, cause: None } }
+    }
+}
+
+impl From<Refused> for ProblemBody {
+    fn from(cause: Refused) -> Self {
+        let (message, problem) = (cause.to_string(), cause.nearest());
+        Self { error: ProblemDetail { message, problem, cause: Some(Box::new(cause)) } }
     }
 }
 

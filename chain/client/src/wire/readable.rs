@@ -2,15 +2,14 @@
 
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tensor_chain::document::{Document, split_key};
 
-use super::past::TimedChange;
 use crate::text::Data;
 
 /// What a person can read of a document.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct DocumentContents {
@@ -20,7 +19,7 @@ pub struct DocumentContents {
     #[cfg_attr(feature = "openapi", schema(value_type = Object))]
     pub metadata: Map<String, Value>,
     /// Only proofs show the vector.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(ignore))]
     pub vector: Option<Vec<f32>>,
 }
@@ -48,30 +47,5 @@ impl fmt::Display for DocumentContents {
             ' '..='~' => write!(f, "{c}"),
             _ => write!(f, "{}", c.escape_debug()),
         })
-    }
-}
-
-/// One operation on a key, with the document that it wrote.
-#[derive(Debug, Clone, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct ReadableChange {
-    /// The operation.
-    #[serde(flatten)]
-    pub timed: TimedChange,
-    /// Present if the value is a document.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub document: Option<DocumentContents>,
-}
-
-impl ReadableChange {
-    /// Decodes the documents in the history of a key.
-    #[must_use]
-    pub fn all(key: &str, changes: Vec<TimedChange>) -> Vec<Self> {
-        let readable = |timed: TimedChange| Self {
-            document: DocumentContents::stored_in(key, timed.change.value.as_ref()),
-            timed,
-        };
-        changes.into_iter().map(readable).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! API errors that are more specific than any [`Problem`].
 //!
-//! Clients match `Problem` exhaustively and cannot parse an unknown `code`, so it cannot grow. A [`Refused`]
-//! therefore travels as its nearest `Problem`, with its own HTTP status and with its own code under `cause`.
+//! A client must know every `code` of a `Problem`, because it decides whether a retry is safe. A [`Refused`] therefore
+//! travels as its nearest `Problem`, with its own HTTP status and with its own code under `cause`.
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::addition::Fault;
@@ -9,9 +9,9 @@ use tensor_chain::document::DocumentFault;
 use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::verdict::Refusal;
 
-use super::problem::{Problem, ProblemBody, ProblemDetail};
+use super::problem::Problem;
 
-/// A specific API error. It converts to a [`Problem`] and back without loss.
+/// A specific API error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, thiserror::Error)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "code", rename_all = "snake_case")]
@@ -141,23 +141,6 @@ impl Refused {
         }
     }
 
-    /// Reads the fields from the ledger's message, which is all that a [`Problem`] carries. The user's key comes between
-    /// them, so each is read from its own end of the text.
-    fn from_verdict_text(text: &str) -> Option<Self> {
-        if text.starts_with("the transaction was aborted ") {
-            return Some(Self::Aborted { reason: text.to_owned() });
-        }
-        if let Some(rest) = text.strip_prefix("rule \"") {
-            let (rule, rest) = rest.split_once('"')?;
-            let rest = rest.strip_prefix(" refuses the write to ")?;
-            let margin = rest.rsplit_once(" by a margin of ").and_then(|(_, margin)| margin.parse().ok());
-            let margin = margin.filter(|margin: &f64| margin.is_finite());
-            return Some(Self::ContractViolated { rule: rule.to_owned(), margin, reason: text.to_owned() });
-        }
-        let (_, rest) = text.strip_prefix("the addition to key ")?.rsplit_once(" at height ")?;
-        Some(Self::AdditionConflict { with: rest.split(' ').next()?.parse().ok()?, reason: text.to_owned() })
-    }
-
     /// Returns the HTTP status of this error.
     #[must_use]
     pub const fn status(&self) -> u16 {
@@ -199,89 +182,23 @@ impl Refused {
         };
         Problem::InvalidRequest { what: what.to_owned(), reason }
     }
-
-    /// The inverse of [`nearest`](Self::nearest). It reads the message, so use it only where the field `cause` is missing.
-    #[must_use]
-    pub fn from_problem(problem: &Problem) -> Option<Self> {
-        if let Problem::TransactionFailed { reason } = problem
-            && let Some(verdict) = Self::from_verdict_text(reason)
-        {
-            return Some(verdict);
-        }
-        // Otherwise a variant's field is the last word of its message.
-        let reason = match problem {
-            Problem::InvalidRequest { reason, .. } | Problem::TransactionFailed { reason } => reason,
-            Problem::Unauthorized => "",
-            _ => return None,
-        };
-        let field = reason.rsplit(' ').next()?;
-        let candidates = [
-            Some(Self::NoCollection { name: field.trim_matches('"').to_owned() }),
-            reason.rsplit_once(" is outside ").map(|(what, _)| Self::OutOfScope { what: what.to_owned() }),
-            Some(Self::Unauthenticated),
-            Some(Self::Forbidden { needs: field.to_owned() }),
-            Some(Self::PreconditionFailed),
-            Some(Self::NotAVector),
-            Some(Self::NoCodebook),
-            Some(Self::NoSuchRule),
-            Some(Self::NoSuchCrdt),
-            Some(Self::WrongCrdtType { found: field.to_owned() }),
-            Some(Self::IdempotencyKeyReused),
-            field.parse().ok().map(|horizon| Self::Pruned { horizon }),
-            field.parse().ok().map(|sequence| Self::SequenceReused { sequence }),
-        ];
-        candidates.into_iter().flatten().find(|candidate| candidate.nearest() == *problem)
-    }
-}
-
-/// The body of an error response with a specific cause. It is also a valid [`ProblemBody`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct RefusedBody {
-    /// The error.
-    pub error: RefusedDetail,
-}
-
-/// An error with its message and its specific cause.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct RefusedDetail {
-    /// The message and the nearest general error.
-    #[serde(flatten)]
-    pub general: ProblemDetail,
-    /// The specific error code and its fields.
-    pub cause: Refused,
-}
-
-impl From<Refused> for RefusedBody {
-    fn from(cause: Refused) -> Self {
-        let general =
-            ProblemDetail { message: cause.to_string(), ..ProblemBody::from(cause.nearest()).error };
-        Self { error: RefusedDetail { general, cause } }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::parse_vector;
+    use crate::wire::{ProblemBody, parse_vector};
     use tensor_chain::contract::{Rule, Shape, Subject};
     use tensor_chain::{Changeset, CommitError, Height, Operation, TensorChain, TensorStore};
 
-    /// A key that imitates the parts of a message that hold fields.
-    const KEY: &str = "k\" at height 9 by a margin of 7";
+    const KEY: &str = "k";
 
-    /// What a client makes of a refusal, after checking that the body's `cause` says the same.
+    /// The cause that a client reads from the response to a refusal.
     fn received(refusal: &Refusal) -> Refused {
-        let sent = Refused::from_refusal(refusal).unwrap();
-        let text = serde_json::to_string(&RefusedBody::from(sent)).unwrap();
-        let problem = serde_json::from_str::<ProblemBody>(&text).unwrap().error.problem;
-        assert!(problem.is_verdict());
-        let cause = serde_json::from_str::<RefusedBody>(&text).unwrap().error.cause;
-        assert_eq!(Refused::from_problem(&problem).as_ref(), Some(&cause));
-        cause
+        let sent = ProblemBody::from(Refused::from_refusal(refusal).unwrap());
+        let body: ProblemBody = serde_json::from_str(&serde_json::to_string(&sent).unwrap()).unwrap();
+        assert!(body.error.problem.is_verdict());
+        *body.error.cause.unwrap()
     }
 
     #[test]
@@ -314,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cause_parses_as_a_problem_and_converts_back() {
+    fn every_cause_arrives_beside_its_nearest_problem() {
         for refused in [
             Refused::Unauthenticated,
             Refused::Forbidden { needs: "admin".to_owned() },
@@ -327,12 +244,17 @@ mod tests {
             Refused::IdempotencyKeyReused,
             Refused::SequenceReused { sequence: u64::MAX },
         ] {
-            let text = serde_json::to_string(&RefusedBody::from(refused.clone())).unwrap();
-            let general: ProblemBody = serde_json::from_str(&text).unwrap();
-            assert_eq!(Refused::from_problem(&general.error.problem).as_ref(), Some(&refused), "{text}");
-            assert_eq!(serde_json::from_str::<RefusedBody>(&text).unwrap().error.cause, refused);
+            let text = serde_json::to_string(&ProblemBody::from(refused.clone())).unwrap();
+            let error = serde_json::from_str::<ProblemBody>(&text).unwrap().error;
+            assert_eq!((error.problem, error.cause), (refused.nearest(), Some(Box::new(refused))), "{text}");
         }
-        let other = Problem::TransactionFailed { reason: "too many operations: 7".to_owned() };
-        assert_eq!(Refused::from_problem(&other), None);
+    }
+
+    #[test]
+    fn an_unknown_cause_leaves_the_problem() {
+        let text =
+            r#"{"error": {"message": "later", "code": "busy", "cause": {"code": "from_a_later_release"}}}"#;
+        let error = serde_json::from_str::<ProblemBody>(text).unwrap().error;
+        assert_eq!((error.problem, error.cause), (Problem::Busy, None));
     }
 }

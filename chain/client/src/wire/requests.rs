@@ -18,18 +18,6 @@ pub struct Cas {
     pub new: Data,
 }
 
-/// Body of `POST /v1/similar` for blocks. [`DeltaQuery`](super::DeltaQuery) has every option.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
-pub struct SimilarQuery {
-    /// The query vector, with the chain's dimension.
-    pub vector: Vec<f32>,
-    /// Number of blocks to return. Default 10.
-    #[serde(default = "ten")]
-    pub k: usize,
-}
-
 pub(super) const fn ten() -> usize {
     10
 }

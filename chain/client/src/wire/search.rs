@@ -5,9 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use tensor_kernels::Metric;
 
-use super::answers::Block;
 use super::requests::ten;
-use super::vector::{SparseVector, Vector};
+use super::vector::Vector;
 use crate::text::Data;
 
 /// Body of `PUT /v1/vectors/{key}`.
@@ -132,8 +131,11 @@ impl NearestQuery {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Nearest {
-    /// Height of the state that was searched.
+    /// Height of the state that was searched; 0 if all shards were.
     pub height: u64,
+    /// If all shards were searched: the token of that state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
     /// Nearest first; ties by key.
     pub results: Vec<NearKey>,
 }
@@ -148,11 +150,15 @@ pub struct NearKey {
     pub score: f64,
     /// Height of the block that wrote its vector.
     pub height: u64,
+    /// The shard that its height refers to. Omitted on a cluster without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
 }
 
 impl fmt::Display for Nearest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.results.iter().try_for_each(|NearKey { key, score, height }| {
+        self.results.iter().try_for_each(|NearKey { key, score, height, shard }| {
+            write_shard(f, *shard)?;
             writeln!(f, "{score:>10.6} {height:>8} {}", Data::of(key.as_bytes()))
         })
     }
@@ -237,11 +243,15 @@ pub struct NearTransaction {
     pub keys: Vec<String>,
     /// Cosine similarity between its delta and the query.
     pub score: f64,
+    /// The shard that its height refers to. Omitted on a cluster without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
 }
 
 impl fmt::Display for SimilarTransactions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for NearTransaction { height, position, keys, score } in &self.transactions {
+        for NearTransaction { height, position, keys, score, shard } in &self.transactions {
+            write_shard(f, *shard)?;
             write!(f, "{score:>10.6} {height:>8} {position:>4}")?;
             keys.iter().try_for_each(|key| write!(f, " {}", Data::of(key.as_bytes())))?;
             writeln!(f)?;
@@ -250,15 +260,24 @@ impl fmt::Display for SimilarTransactions {
     }
 }
 
-/// A block with its delta and codes. It is also a valid [`Block`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct BlockWithDelta {
-    /// The header and the operations.
-    #[serde(flatten)]
-    pub block: Block,
-    /// The sum of its transactions' deltas, each component rounded to f32.
-    pub delta: SparseVector,
-    /// The codebook entries nearest to the delta. Empty without a codebook.
-    pub quantized_codes: Vec<u16>,
+/// Begins a line of results with its shard, if the cluster has shards.
+pub(super) fn write_shard(f: &mut fmt::Formatter<'_>, shard: Option<u16>) -> fmt::Result {
+    shard.map_or(Ok(()), |shard| write!(f, "shard {shard:<2} "))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn results_name_their_shard_only_if_there_are_shards() {
+        let plain = json!({"height": 3, "results": [{"key": "a", "score": 0.5, "height": 2}]});
+        let mut nearest: Nearest = from_value(plain.clone()).unwrap();
+        assert_eq!((json!(nearest), nearest.to_string().as_str()), (plain, "  0.500000        2 a\n"));
+
+        nearest.results[0].shard = Some(7);
+        assert_eq!(nearest.to_string(), "shard 7    0.500000        2 a\n");
+    }
 }

@@ -4,12 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::additions::Commit;
 use super::vector::Vector;
 use super::write_batch::WriteOperation;
 use crate::text::Data;
 
-/// Response of `GET /v1/begin`. It is also a valid [`Begun`](super::Begun).
+/// Response of `GET /v1/begin`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
@@ -17,9 +16,8 @@ pub struct Begin {
     /// The snapshot's height. On a sharded cluster, that of the shard in the request, or else of shard 0.
     pub height: u64,
     /// Names one consistent state of all shards. Pass it as `?at=` in each read and as `begin` in `POST /v1/tx`.
-    /// It is opaque, and no secret. Nodes of older versions omit it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<String>,
+    /// It is opaque, and no secret.
+    pub token: String,
     /// The height of each shard in that state. Omitted on a cluster without shards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub heights: Vec<u64>,
@@ -29,13 +27,13 @@ impl Begin {
     /// Creates the response. `heights` is empty on a cluster without shards.
     #[must_use]
     pub const fn new(height: u64, token: String, heights: Vec<u64>) -> Self {
-        Self { height, token: Some(token), heights }
+        Self { height, token, heights }
     }
 
     /// Returns the token if the cluster has shards, where a height alone names no state.
     #[must_use]
     pub fn sharded_token(&self) -> Option<&str> {
-        self.token.as_deref().filter(|_| !self.heights.is_empty())
+        (!self.heights.is_empty()).then_some(&self.token)
     }
 }
 
@@ -68,53 +66,6 @@ impl Tx {
     #[must_use]
     pub const fn new(ops: Vec<WriteOperation>) -> Self {
         Self { begin: None, reads: Vec::new(), ops, embedding: None, priority: None }
-    }
-}
-
-/// The response to a write on a cluster that may have shards. It is also a valid [`Commit`] and a valid
-/// [`Receipt`](super::Receipt).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct TxCommit {
-    /// A block that contains the write, or its part in `shard`, and the results of the additions.
-    #[serde(flatten)]
-    pub commit: Commit,
-    /// The shard of that block. Omitted on a cluster without shards.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shard: Option<u16>,
-    /// The shards that took part in two-phase commit, ascending. Omitted if the transaction touched only one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub participants: Vec<u16>,
-    /// The transaction's id, if it used two-phase commit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<String>,
-}
-
-impl TxCommit {
-    /// Creates the response to a write that needed no two-phase commit.
-    #[must_use]
-    pub const fn new(commit: Commit, shard: Option<u16>) -> Self {
-        Self { commit, shard, participants: Vec::new(), id: None }
-    }
-
-    /// Returns the height of the block that contains the write.
-    #[must_use]
-    pub const fn height(&self) -> u64 {
-        self.commit.receipt.height
-    }
-}
-
-impl fmt::Display for TxCommit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(shard) = self.shard {
-            write!(f, "shard {shard} ")?;
-        }
-        self.commit.fmt(f)?;
-        match self.participants.as_slice() {
-            [] => Ok(()),
-            shards => write!(f, "\ncommitted in shards {}", joined(shards)),
-        }
     }
 }
 
@@ -176,31 +127,18 @@ impl fmt::Display for PendingTxs {
     }
 }
 
-fn joined(items: &[impl ToString]) -> String {
+pub(super) fn joined(items: &[impl ToString]) -> String {
     items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{Begun, Receipt};
 
     #[test]
-    fn responses_parse_across_versions() {
-        let old: Begin = serde_json::from_str(r#"{"height": 4}"#).unwrap();
-        assert_eq!((old.height, old.sharded_token()), (4, None));
+    fn only_a_sharded_cluster_needs_the_token() {
         assert_eq!(Begin::new(4, "t".into(), Vec::new()).sharded_token(), None);
-        let sharded = Begin::new(4, "t".into(), vec![4, 9]);
-        assert_eq!(sharded.sharded_token(), Some("t"));
-        assert_eq!(serde_json::from_value::<Begun>(serde_json::json!(sharded)).unwrap().height, 4);
-
-        let receipt = Receipt { height: 1, hash: "cd".into() };
-        let mut commit = TxCommit::new(Commit::new(receipt.clone(), &[]), None);
-        assert_eq!(serde_json::json!(commit), serde_json::json!(receipt));
-        assert_eq!(commit.to_string(), receipt.to_string());
-        (commit.shard, commit.participants) = (Some(1), vec![1, 2]);
-        assert_eq!(commit.to_string(), "shard 1 block 1 cd\ncommitted in shards 1, 2");
-        assert_eq!(serde_json::from_value::<Receipt>(serde_json::json!(commit)).unwrap(), receipt);
+        assert_eq!(Begin::new(4, "t".into(), vec![4, 9]).sharded_token(), Some("t"));
     }
 
     #[test]

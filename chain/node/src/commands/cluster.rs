@@ -168,7 +168,7 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &admin()?, discard),
         ClusterAction::Status => cluster_status::run(config, ledger),
         ClusterAction::Members => {
-            let members = status_client(config)?.ask(Client::detailed_members).map_err(crdt::failure)?;
+            let members = status_client(config)?.ask(Client::members).map_err(crdt::failure)?;
             Ok(output::answer(config.output, &members)?)
         }
         ClusterAction::Ticket { valid_for } => tickets::issue(config, &admin()?, valid_for),
@@ -256,7 +256,7 @@ fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
     let mut may_be_done = false;
     while let Err(error) = ledger.administer(|admin| admin.remove(&id)) {
         let error = match error {
-            LedgerError::Cluster { error, .. } if error.problem().is_none() => *error,
+            LedgerError::Cluster(error) if error.problem().is_none() => *error,
             refusal => return Err(unknown.unwrap_or_else(|| refusal.into())),
         };
         may_be_done |= matches!(error, ClientError::Unknown { .. });

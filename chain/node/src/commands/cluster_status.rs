@@ -423,13 +423,12 @@ async fn ask(config: &Config, endpoint: &str) -> (Said, bool) {
         Ok(client) => client,
         Err(failure) => return (Said::Error(failure.message().unwrap_or_default().to_owned()), false),
     };
-    match LedgerError::catch(client.status()).await {
+    match client.status().await {
         Ok(status) => (Said::Status(Box::new(status)), false),
-        Err(LedgerError::Cluster { error, cause, .. }) => match &*error {
-            ClientError::Unavailable { last } => (Said::Error(last.to_string()), error.is_tls_failure()),
-            _ => (Said::Error(error.to_string()), cause.is_some()),
-        },
-        Err(error) => (Said::Error(error.to_string()), false),
+        Err(ref error @ ClientError::Unavailable { ref last }) => {
+            (Said::Error(last.to_string()), error.is_tls_failure())
+        }
+        Err(error) => (Said::Error(error.to_string()), error.refused().is_some()),
     }
 }
 

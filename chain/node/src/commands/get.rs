@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::encoding::Decode;
 use tensor_client::text::Data;
-use tensor_client::wire::{InShard, Refused};
+use tensor_client::wire::Refused;
 use tensor_client::{Found, Ledger};
 use tensor_kernels::DeltaVector;
 use tensor_tools::output;
@@ -61,8 +61,7 @@ pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
     let GetArgs { key, at, raw, freshness } = args;
     check_owner(config, &key)?;
     let (value, height, shard, vector) = source::read(config, freshness, |ledger| {
-        let InShard { item: Found { value, height }, shard, .. } =
-            ledger.find(&key, ledger.height_at(at)?)?;
+        let Found { value, height, shard } = ledger.find(&key, ledger.height_at(at)?)?;
         let shard = if ledger.chain().is_some() { config.client.shard } else { shard };
         // Most values do not decode as a vector, and need no second request.
         let vector =

@@ -3,9 +3,8 @@
 use std::num::NonZeroUsize;
 
 use clap::Args;
-use serde::Serialize;
 use tensor_client::LedgerError;
-use tensor_client::wire::{Added, Change, ReadableChange, Refused, SparseVector, TimedChange};
+use tensor_client::wire::{Added, Change, History, Refused, SparseVector};
 use tensor_tools::format::positive;
 use tensor_tools::{notice, output};
 
@@ -35,18 +34,8 @@ pub struct HistoryArgs {
     pub freshness: Freshness,
 }
 
-#[derive(Serialize)]
-struct History {
-    key: String,
-    changes: Vec<ReadableChange>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<u64>,
-}
-
-fn line(ReadableChange { timed, document, .. }: &ReadableChange) -> String {
-    let TimedChange { change, timestamp_ms, addition } = timed;
-    let Change { height, operation, value } = change;
-    let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
+fn line(Change { height, operation, value, timestamp_ms, addition, document }: &Change) -> String {
+    let time = rfc3339(*timestamp_ms);
     match (addition, value) {
         (Some(Added { delta, applied, .. }), _) => {
             let note = if *applied { "" } else { " (left out as a duplicate)" };
@@ -92,7 +81,8 @@ pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
             _ => Ok(all?),
         }
     })?;
-    let all = History { changes: ReadableChange::all(&key, all.changes), key, next: all.next };
+    // The warning has named the horizon.
+    let all = History { pruned_below: None, ..all };
     output::answer_as(config.output, &all, &all.changes.iter().map(line).collect::<String>())?;
     if let Some(next) = all.next {
         notice::info(&config.local(), format_args!("more changes follow: continue with --from {next}"));

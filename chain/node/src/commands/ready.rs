@@ -54,7 +54,7 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
 
 /// An unavailable node is a timeout with `--wait`, and plain unavailability without.
 fn not_ready(ledger: &Ledger, waited: bool, error: LedgerError) -> Failure {
-    if let LedgerError::Cluster { error, .. } = &error
+    if let LedgerError::Cluster(error) = &error
         && let ClientError::Unavailable { last } = &**error
         && !error.is_tls_failure()
     {
@@ -69,7 +69,7 @@ fn not_ready(ledger: &Ledger, waited: bool, error: LedgerError) -> Failure {
 
 /// A node that has diverged, or lost files or entries, answers like one without a leader. Its health says more.
 fn failing_check(ledger: &Ledger, last: &AttemptError) -> Option<String> {
-    let AttemptError::Problem { endpoint, problem: Problem::NoLeader } = last else { return None };
+    let AttemptError::Problem { endpoint, problem: Problem::NoLeader, .. } = last else { return None };
     let checks = ledger.ask(|client| client.status()).ok()?.health.checks;
     let failing = |name| checks.iter().find(|check| check.name == name && check.value > 0.0);
     let causes =

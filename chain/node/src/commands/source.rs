@@ -5,7 +5,7 @@ use std::fmt::Display;
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::TensorChain;
-use tensor_client::wire::TxCommit;
+use tensor_client::wire::Receipt;
 use tensor_client::{Client, ClientConfig, Consistency, Ledger, LedgerError};
 use tensor_tools::{notice, output};
 
@@ -65,7 +65,7 @@ pub(super) fn show<T: Serialize + Display>(
 pub(super) fn write(
     config: &Config,
     dir: impl FnOnce() -> Result<TensorChain, Failure>,
-    commit: impl FnOnce(&Ledger) -> Result<TxCommit, Failure>,
+    commit: impl FnOnce(&Ledger) -> Result<Receipt, Failure>,
 ) -> Result<(), Failure> {
     let ledger = open_with(config, Freshness::default(), dir)?;
     let answered = commit(&ledger).and_then(|receipt| Ok(output::answer(config.output, &receipt)?));

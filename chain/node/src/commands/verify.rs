@@ -439,6 +439,6 @@ fn write_line(format: Format, block: &Block) -> Result<(), Failure> {
             let time = block.header.timestamp_ms;
             Ok(output::bytes(format!("{height:>8} {hash} {time} {operations}\n").as_bytes())?)
         }
-        Format::Json => Ok(output::json_line(&answers::block_with_delta(block)?)?),
+        Format::Json => Ok(output::json_line(&answers::block(block)?)?),
     }
 }

@@ -94,7 +94,7 @@ fn watch_dir(config: &Config, printer: &mut Printer<'_>) -> Result<(), Failure> 
         let polled = watch.poll(|block| {
             let mut seen = answers::block_seen(block);
             if printer.args.values {
-                seen.operations = answers::block(block).operations;
+                seen.operations = answers::operations(block);
             }
             next = seen.height.saturating_add(1);
             printed = printer.print(seen);

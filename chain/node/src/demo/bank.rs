@@ -10,7 +10,8 @@ use serde::Serialize;
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
 use tensor_client::wire::{Problem, Refused, ShardMap, Tx, WriteOperation};
-use tensor_client::{Client, LedgerError, Session};
+use tensor_client::{Client, Session};
+use tensor_tools::demo::round;
 use tensor_tools::progress::Progress;
 
 use super::nodes::in_time;
@@ -114,7 +115,7 @@ pub(super) fn run(
         retries: retries.get(),
         audits: audits.get(),
         total,
-        transfer_s: super::round(began.elapsed().as_secs_f64(), 1e3),
+        transfer_s: round(began.elapsed().as_secs_f64(), 1e3),
         placement: node.wait(client.shards())?,
         endpoints,
     })
@@ -129,7 +130,7 @@ async fn transfer(session: &Session, number: usize) -> Result<Option<usize>, Fai
     let (debited, credited) = try_join(balance(from), balance(to)).await?;
     let mut tx = Tx::new(vec![put(from, debited - amount), put(to, credited + amount)]);
     tx.begin = Some(token);
-    match LedgerError::catch(session.commit_tx(&tx)).await {
+    match session.commit_tx(&tx).await {
         Ok(commit) => Ok(Some(commit.participants.len().max(1))),
         Err(error) if matches!(error.problem(), Some(Problem::KeyConflict { .. })) => Ok(None),
         Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. })) => Ok(None),
@@ -150,7 +151,7 @@ async fn audit(client: &Client) -> Result<i64, Failure> {
 }
 
 async fn begin(client: &Client) -> Result<String, Failure> {
-    client.latest_state().await?.token.ok_or_else(|| Failure::new(Exit::Failed, "the node sent no token"))
+    Ok(client.latest_state().await?.token)
 }
 
 async fn balance(client: &Client, account: usize, token: &str) -> Result<i64, Failure> {

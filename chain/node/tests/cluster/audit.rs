@@ -44,7 +44,7 @@ fn any_node_serves_proofs_that_a_quorum_of_the_voters_signed() {
     let signers = || all.wait(all.client().checkpoint()).unwrap().verify(&trusted).unwrap().len();
     await_that("all voters sign", || signers() == 3);
     let refused = |error: ClientError| match error {
-        ClientError::Refused(problem) => problem,
+        ClientError::Refused { problem, .. } => problem,
         other => panic!("{other}"),
     };
     let no_block = refused(all.wait(all.client().prove_extension(1_000)).unwrap_err());

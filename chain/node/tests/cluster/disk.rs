@@ -302,7 +302,7 @@ fn refusal(node: &Client, key: &str, value: Vec<u8>) -> Option<Problem> {
     match node.wait(node.client().put(key, value)) {
         Ok(_) => None,
         Err(ClientError::Unavailable { last: AttemptError::Problem { problem, .. } }) => Some(problem),
-        Err(ClientError::Refused(problem)) => panic!("{problem}"),
+        Err(ClientError::Refused { problem, .. }) => panic!("{problem}"),
         Err(_) => Some(Problem::UnknownOutcome),
     }
 }

@@ -91,7 +91,7 @@ pub fn check(cluster: &Cluster, history: History) {
 fn changes(node: &Client, key: &str) -> Vec<(u64, u64)> {
     let (mut changes, mut from) = (Vec::new(), Some(0));
     while let Some(height) = from {
-        let page = node.wait(node.client().history(key, height)).unwrap();
+        let page = node.wait(node.client().history(key, height, None)).unwrap();
         changes.extend(page.changes.into_iter().map(|change| match change.value {
             Some(Data::Text(text)) => (change.height, text.parse::<u64>().unwrap()),
             other => panic!("{key}: {other:?}"),
@@ -159,7 +159,7 @@ fn written(effect: Effect, outcome: Result<u64, ClientError>, time: Range<u64>) 
         Err(ClientError::Unknown { .. }) => {
             Some(Done { operation: Operation { effect, begun: time.start, ended: None }, height: None })
         }
-        Err(ClientError::Refused(Problem::ValueDiffers { found, .. })) => {
+        Err(ClientError::Refused { problem: Problem::ValueDiffers { found, .. }, .. }) => {
             Some(known(Effect::Read(found.map(number)), time, None))
         }
         Err(error) => panic!("{effect:?}: {error}"),

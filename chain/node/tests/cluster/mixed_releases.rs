@@ -25,7 +25,7 @@ fn write(endpoints: &[String], begin: u64, prefix: &str, rows: &[&[f32]]) -> usi
         (batch.begin_height, batch.embedding) = (Some(begin), Some(Vector::base64(row)));
         match node.wait(node.client().commit_batch(&batch)) {
             Ok(_) => true,
-            Err(ClientError::Refused(Problem::DeltaConflict { .. })) => false,
+            Err(ClientError::Refused { problem: Problem::DeltaConflict { .. }, .. }) => false,
             Err(error) => panic!("{error}"),
         }
     };

@@ -132,7 +132,7 @@ fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
     assert_eq!((&migrated["tip_hash"], migrated["blocks"].as_u64()), (&tip["hash"], Some(3)));
     refuses(&["migrate", target.to_str().unwrap()], &dir.path().join("again"), 1, "belongs to a cluster");
 
-    assert_eq!(first.wait(first.client().history("key", 0)).unwrap().changes.len(), 2);
+    assert_eq!(first.wait(first.client().history("key", 0, None)).unwrap().changes.len(), 2);
     let session = first.wait(first.client().session()).unwrap();
     assert_eq!(first.wait(session.put("key", "three")).unwrap().height, 3);
     let ticket = tensorchain(&["cluster", "ticket", "--endpoint", &format!("http://{}", node.http)]).output();
@@ -143,7 +143,7 @@ fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
     await_that("the new member has all blocks", || {
         second.wait(second.client().status()).is_ok_and(|status| status.height == 3)
     });
-    assert_eq!(second.wait(second.client().history("key", 0)).unwrap().changes.len(), 3);
+    assert_eq!(second.wait(second.client().history("key", 0, None)).unwrap().changes.len(), 3);
     let status = tensorchain(&["cluster", "status", "--endpoint", &format!("http://{}", node.http)]).output();
     let status = String::from_utf8(status.unwrap().stdout).unwrap();
     assert!(status.contains("\ncluster version 9\n"), "{status}");

@@ -74,7 +74,7 @@ fn a_ticket_admits_one_node_and_moves_none() {
         node.wait(node.client().join(ticket.trim(), &peer))
     };
     let refused = |joined| match joined {
-        Err(ClientError::Refused(Problem::AdminRefused { reason })) => reason,
+        Err(ClientError::Refused { problem: Problem::AdminRefused { reason }, .. }) => reason,
         other => panic!("{other:?}"),
     };
     let ticket = cluster.run(&["cluster", "ticket"]);

@@ -70,7 +70,7 @@ fn a_leader_alone_acknowledges_nothing() {
     await_that("the leader that is alone is not ready", || !is_ready());
     cluster.network.heal();
     cluster.await_same_state();
-    let found = alone.wait(alone.client().history("key", 0)).unwrap();
+    let found = alone.wait(alone.client().history("key", 0, None)).unwrap();
     let values: Vec<_> = found.changes.into_iter().filter_map(|change| change.value).collect();
     assert_eq!(values, ["before", "after"].map(|text| tensor_client::text::Data::Text(text.to_owned())));
 }

@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
 use serde_json::{Value, json};
-use tensor_client::wire::{Refused, RefusedBody};
+use tensor_client::wire::{ProblemBody, Refused};
 use tensor_client::{Ledger, LedgerErrorKind as Kind};
 
 use crate::process::tensorchain;
@@ -33,15 +33,13 @@ fn refusing(body: &Value) -> (String, Receiver<()>) {
     (url, requests)
 }
 
-/// The response of a node that words this cause otherwise, and that of a node that sends no cause.
-fn bodies(cause: &Value) -> [Value; 2] {
-    let body = json!(RefusedBody::from(serde_json::from_value::<Refused>(cause.clone()).unwrap()));
-    let (mut reworded, mut old) = (body.clone(), body);
+/// The response of a node that words this cause otherwise.
+fn reworded(cause: &Value) -> Value {
+    let mut body = json!(ProblemBody::from(serde_json::from_value::<Refused>(cause.clone()).unwrap()));
     for text in ["/error/message", "/error/reason", "/error/cause/reason"] {
-        reworded.pointer_mut(text).into_iter().for_each(|text| *text = "other words".into());
+        body.pointer_mut(text).into_iter().for_each(|text| *text = "other words".into());
     }
-    old["error"].as_object_mut().unwrap().remove("cause");
-    [reworded, old]
+    body
 }
 
 fn aborted() -> Value {
@@ -59,13 +57,12 @@ fn commands_end_and_retry_alike() {
         (forbidden.clone(), "crdt get k", 1, 1, "--role admin"),
         (forbidden, "token list", 1, 1, "--role admin"),
     ] {
-        for body in bodies(&cause) {
-            let (url, requests) = refusing(&body);
-            let output = tensorchain(&["--endpoint", &url]).args(command.split(' ')).output().unwrap();
-            let ended = (output.status.code(), requests.try_iter().count());
-            assert_eq!(ended, (Some(code), attempts), "{command}: {body}: {output:?}");
-            assert!(String::from_utf8_lossy(&output.stderr).contains(said), "{command}: {body}: {output:?}");
-        }
+        let body = reworded(&cause);
+        let (url, requests) = refusing(&body);
+        let output = tensorchain(&["--endpoint", &url]).args(command.split(' ')).output().unwrap();
+        let ended = (output.status.code(), requests.try_iter().count());
+        assert_eq!(ended, (Some(code), attempts), "{command}: {body}: {output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(said), "{command}: {body}: {output:?}");
     }
 }
 
@@ -77,10 +74,20 @@ fn a_ledger_reports_the_same_kind_and_cause() {
         (json!({"code": "addition_conflict", "with": 7, "reason": reason}), Kind::Conflict),
         (json!({"code": "forbidden", "needs": "write"}), Kind::Denied),
     ] {
-        for body in bodies(&cause) {
-            let (url, _requests) = refusing(&body);
-            let error = Ledger::connect([url]).unwrap().put("k", "v").unwrap_err();
-            assert_eq!((error.kind(), &json!(error.refused())["code"]), (kind, &cause["code"]), "{body}");
-        }
+        let body = reworded(&cause);
+        let (url, _requests) = refusing(&body);
+        let error = Ledger::connect([url]).unwrap().put("k", "v").unwrap_err();
+        assert_eq!((error.kind(), &json!(error.refused())["code"]), (kind, &cause["code"]), "{body}");
     }
+}
+
+#[test]
+fn a_message_alone_names_no_cause_and_brings_no_retry() {
+    let cause: Refused = serde_json::from_value(aborted()).unwrap();
+    let (url, requests) = refusing(&json!(ProblemBody::from(cause.nearest())));
+    let output = tensorchain(&["--endpoint", &url, "tx", "put", "k", "v"]).output().unwrap();
+    assert_eq!((output.status.code(), requests.try_iter().count()), (Some(1), 1), "{output:?}");
+
+    let error = Ledger::connect([url]).unwrap().put("k", "v").unwrap_err();
+    assert_eq!((error.kind(), error.refused()), (Kind::Invalid, None));
 }

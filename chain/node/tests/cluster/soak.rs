@@ -134,10 +134,7 @@ async fn visits(endpoint: String, number: usize, end: Instant) -> u64 {
                 1 => {
                     let ops =
                         vec![WriteOperation::Put { key: key.clone(), value: Data::Text(value.clone()) }];
-                    (
-                        session.commit_batch(&WriteBatch::new(ops)).await.map(|commit| commit.receipt),
-                        Some(value.into_bytes()),
-                    )
+                    (session.commit_batch(&WriteBatch::new(ops)).await, Some(value.into_bytes()))
                 }
                 _ => (session.put(&key, value.clone()).await, Some(value.into_bytes())),
             };

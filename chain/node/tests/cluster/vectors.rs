@@ -41,9 +41,8 @@ fn nearest_equals_brute_force_through_deletes_kills_and_a_snapshot_install() {
     let (mut cluster, mut rng) = (Cluster::of_three(), ChaCha8Rng::seed_from_u64(1));
     let follower = client(&[cluster.endpoint((cluster.leader() + 1) % 3)]);
     let session = follower.wait(follower.client().session()).unwrap();
-    let commit = |ops: Vec<WriteOperation>| {
-        follower.wait(session.commit_batch(&WriteBatch::new(ops))).unwrap().receipt.height
-    };
+    let commit =
+        |ops: Vec<WriteOperation>| follower.wait(session.commit_batch(&WriteBatch::new(ops))).unwrap().height;
     let earlier: State = (0..400).map(|n| (format!("{}/{n}", n % 4), random_vector(&mut rng))).collect();
     let height = commit(
         earlier

@@ -55,8 +55,8 @@ fn write_until(writer: u64, mut random: ChaCha8Rng, endpoints: &[String], stop: 
         batch.begin_height = Some(tip.saturating_sub(u64::from(random.next_u32()) % BEHIND));
         batch.embedding = Some(wire::Vector::Dense(vector(&mut random)));
         match node.wait(node.client().commit_batch(&batch)) {
-            Ok(commit) => (tip, stood) = (commit.receipt.height, stood + 1),
-            Err(ClientError::Refused(wire::Problem::DeltaConflict { with, .. })) => {
+            Ok(commit) => (tip, stood) = (commit.height, stood + 1),
+            Err(ClientError::Refused { problem: wire::Problem::DeltaConflict { with, .. }, .. }) => {
                 (tip, refused) = (tip.max(with), refused + 1);
             }
             // A node that ends leaves writes without an answer.

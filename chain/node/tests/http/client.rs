@@ -54,10 +54,13 @@ fn every_question_and_every_write() {
         let many = vec![batch(put), batch(update)];
         let outcomes = client.session().await.unwrap().commit_batches(many).await.unwrap();
         assert_eq!(outcomes[0].as_ref().map(|receipt| receipt.height), Ok(4));
-        assert_eq!(outcomes[1], Err(Problem::KeyAbsent { key: "absent".to_owned() }));
+        assert_eq!(
+            outcomes[1].as_ref().unwrap_err().problem,
+            Problem::KeyAbsent { key: "absent".to_owned() }
+        );
         let before = client.get_with(key, Some(2), Consistency::Stale).await.unwrap();
         assert_eq!(before.value, Some(vec![0xff]));
-        assert_eq!(client.history(key, 0).await.unwrap().changes.len(), 3);
+        assert_eq!(client.history(key, 0, None).await.unwrap().changes.len(), 3);
         assert_eq!(client.block(3).await.unwrap().operations.len(), 1);
         assert_eq!(client.prove(key).await.unwrap().key, key);
         assert_eq!(client.similar_to_block(1, 2).await.unwrap().blocks.len(), 2);
@@ -127,7 +130,7 @@ fn a_client_may_be_content_with_what_a_node_has_applied() {
         let stale = client.with_consistency(Consistency::Stale);
         assert_eq!(stale.get("k").await.unwrap().value, Some(b"v".to_vec()));
         assert_eq!(stale.list("", None).await.unwrap().keys, ["k"]);
-        assert_eq!(stale.history("k", 0).await.unwrap().changes.len(), 1);
+        assert_eq!(stale.history("k", 0, None).await.unwrap().changes.len(), 1);
         assert_eq!(stale.prove("k").await.unwrap().key, "k");
         assert_eq!(stale.block(1).await.unwrap().height, 1);
         assert_eq!(stale.similar_to_block(1, 1).await.unwrap().blocks.len(), 1);
@@ -233,7 +236,8 @@ fn what_is_refused_after_an_attempt_of_unknown_outcome_stays_unknown() {
         let before = node.solo.submissions();
         let many = session.commit_batches(vec![put("l"), put("m")]);
         let (written, ()) = tokio::join!(many, forgotten_when_repeated(before + 3));
-        assert_eq!(written.unwrap(), [Err(Problem::UnknownOutcome), Err(Problem::UnknownOutcome)]);
+        let problems = written.unwrap().into_iter().map(|outcome| outcome.unwrap_err().problem);
+        assert_eq!(problems.collect::<Vec<_>>(), [Problem::UnknownOutcome, Problem::UnknownOutcome]);
     });
     assert_eq!(node.solo.the_chain().height().0, 3);
 }

@@ -50,7 +50,7 @@ pub(super) fn exception(error: impl Into<LedgerError>) -> PyErr {
 
 /// The errno of a storage failure. A cluster whose disks are full has the same as a directory.
 fn errno(error: &LedgerError) -> Option<i32> {
-    if let LedgerError::Cluster { error, .. } = error
+    if let LedgerError::Cluster(error) = error
         && let ClientError::Unavailable { last: AttemptError::Problem { problem, .. } } = &**error
     {
         return matches!(problem, Problem::DiskFull { .. }).then_some(ENOSPC);

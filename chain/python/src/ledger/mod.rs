@@ -16,7 +16,7 @@ use tensor_chain::audit::{BlockProof, Layout, Statement, TrustedKeys};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{ChainConfig, ChainError, Parameters, TensorChain, TensorStore};
 use tensor_client::text::Data;
-use tensor_client::wire::{self, InShard, TimedChange, Vector, WriteBatch, WriteOperation, parse_vector};
+use tensor_client::wire::{self, Vector, WriteBatch, WriteOperation, parse_vector};
 use tensor_client::{Client, ClientConfig, Credentials, Ledger, LedgerError, State};
 use tensor_kernels::{DeltaVector, Metric};
 
@@ -302,7 +302,7 @@ impl Store {
         let mut query = wire::NearestQuery::new(&copy(&vector), k).metric(metric).prefix(prefix);
         query.at = at.map(wire::When::Height);
         let found = self.call(py, |ledger| ledger.nearest(&query))?.results.into_iter();
-        Ok(found.map(|InShard { item, shard, .. }| (item.key, item.score, item.height, shard)).collect())
+        Ok(found.map(|near| (near.key, near.score, near.height, near.shard)).collect())
     }
 
     fn similar(
@@ -314,15 +314,13 @@ impl Store {
     ) -> PyResult<Vec<NearTransaction>> {
         let query = wire::DeltaQuery::new(&copy(&vector), k).prefix(prefix);
         let found = self.call(py, |ledger| ledger.similar_transactions(&query))?.transactions.into_iter();
-        Ok(found
-            .map(|InShard { item, shard, .. }| (item.keys, item.score, item.height, item.position, shard))
-            .collect())
+        Ok(found.map(|near| (near.keys, near.score, near.height, near.position, near.shard)).collect())
     }
 
     fn history(&self, py: Python<'_>, key: &str) -> PyResult<Vec<Change>> {
-        let named = |TimedChange { change, timestamp_ms, .. }| {
+        let named = |change: wire::Change| {
             let value = change.value.map(Data::into_bytes).transpose().map_err(invalid)?;
-            Ok((change.height, timestamp_ms, change.operation.to_string(), value))
+            Ok((change.height, change.timestamp_ms, change.operation.to_string(), value))
         };
         self.call(py, |ledger| ledger.history(key, 0, None))?.changes.into_iter().map(named).collect()
     }

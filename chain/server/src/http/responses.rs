@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use tensor_client::wire::{Problem, ProblemBody, RefusedBody};
+use tensor_client::wire::{Problem, ProblemBody};
 
 use crate::monitor::advice::{self, REMOVED};
 use crate::service::Service;
@@ -22,7 +22,7 @@ impl IntoResponse for Refusal {
             let status = StatusCode::from_u16(refused.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             let challenge = (status == StatusCode::UNAUTHORIZED)
                 .then(|| [(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))]);
-            return (status, challenge, axum::Json(RefusedBody::from(*refused))).into_response();
+            return (status, challenge, axum::Json(ProblemBody::from(*refused))).into_response();
         }
         let status = StatusCode::from_u16(self.problem.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let leader = match &self.problem {

@@ -8,7 +8,7 @@ use axum::response::Response;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, unfold};
 use tensor_chain::{Clock, SystemClock};
-use tensor_client::wire::{Refused, RefusedBody};
+use tensor_client::wire::{ProblemBody, Refused};
 use tokio::time::timeout;
 
 use super::guard::Grant;
@@ -49,6 +49,6 @@ async fn revoked(grant: Grant, mut changes: BoxStream<'static, ()>) {
 
 /// Tells a watcher why its stream ends.
 fn last_event() -> Bytes {
-    let body = serde_json::to_string(&RefusedBody::from(Refused::Unauthenticated)).unwrap_or_default();
+    let body = serde_json::to_string(&ProblemBody::from(Refused::Unauthenticated)).unwrap_or_default();
     Bytes::from(format!("event: problem\ndata: {body}\n\n"))
 }

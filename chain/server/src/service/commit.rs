@@ -39,19 +39,20 @@ impl Written {
         Self { committed, shard, across: None }
     }
 
-    pub(crate) fn into_receipt(self) -> wire::TxCommit {
-        let mut receipt = wire::TxCommit::new(receipt_body(&self.committed), self.shard);
+    /// The receipt of its block alone, for a response that names no shard.
+    pub(crate) fn block(&self) -> wire::Receipt {
+        wire::Receipt::new(self.committed.height, self.committed.block_hash, &[])
+    }
+
+    pub(crate) fn into_receipt(self) -> wire::Receipt {
+        let Committed { height, block_hash, merges, .. } = self.committed;
+        let mut receipt = wire::Receipt::new(height, block_hash, &merges);
+        receipt.shard = self.shard;
         if let Some((id, participants)) = self.across {
             (receipt.id, receipt.participants) = (Some(id), participants);
         }
         receipt
     }
-}
-
-/// The part of a receipt that is the same with and without shards.
-pub(crate) fn receipt_body(committed: &Committed) -> wire::Commit {
-    let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
-    wire::Commit::new(receipt, &committed.merges)
 }
 
 /// The ledger's verdict on a write that the request was allowed to make.

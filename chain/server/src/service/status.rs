@@ -1,5 +1,6 @@
 //! The status of this node, and that of every member, collected over the peer links.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -66,6 +67,8 @@ pub(crate) fn own(service: &Service) -> wire::Status {
         device: service.config.device(),
         uptime_ms: service.started.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
         health,
+        parameters: None,
+        device_use: BTreeMap::new(),
     }
 }
 

@@ -9,7 +9,7 @@ use tensor_chain::encoding::Decode;
 use tensor_chain::replicated::AccessRole;
 use tensor_chain::{ChainError, Changeset, Height, MAX_BLOCK_BYTES, TensorChain};
 use tensor_client::at::At;
-use tensor_client::wire::{self, InShard};
+use tensor_client::wire;
 use tensor_cluster::api::Write;
 use tensor_kernels::SparseVec;
 use tensor_shards::cut::Cut;
@@ -204,8 +204,7 @@ impl Database for Cluster {
         let list = async {
             // Only the scans of `kv` and `vectors` list keys.
             let range = keys::KeyRange { prefix, after, limit, skips_documents: true };
-            let wire::Keys { keys, more, .. } =
-                keys::list(&self.service, range, &self.view(view)).await?.1.page;
+            let wire::Keys { keys, more, .. } = keys::list(&self.service, range, &self.view(view)).await?.1;
             Ok(KeyPage { keys, more })
         };
         self.read_page(1, list).await
@@ -216,8 +215,7 @@ impl Database for Cluster {
         let nearest = async {
             let among = (query.metric.into(), query.prefix.clone());
             let found = search::nearest(&self.service, vector, query.k, among, &self.view(view)).await?;
-            let neighbor =
-                |InShard { item: wire::NearKey { key, score, height }, .. }| Neighbor { key, score, height };
+            let neighbor = |wire::NearKey { key, score, height, .. }| Neighbor { key, score, height };
             Ok(found.results.into_iter().map(neighbor).collect())
         };
         self.read(nearest).await

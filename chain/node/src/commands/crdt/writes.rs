@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::Value;
 use tensor_client::text::hex;
-use tensor_client::wire::{CrdtReceipt, CrdtWrite, CrdtWritten};
+use tensor_client::wire::{CrdtReceipt, CrdtWrite};
 use tensor_client::{Ledger, LedgerErrorKind};
 use tensor_tools::{notice, output};
 
@@ -70,19 +70,17 @@ pub(super) fn send(
     key: &str,
     write: &CrdtWrite,
     retry: RetryArgs,
-) -> Result<CrdtWritten, Failure> {
+) -> Result<CrdtReceipt, Failure> {
     // Without an idempotency key, the client could not retry after a lost response.
     let id = retry.idempotency_key.map_or_else(random_id, Ok)?;
-    ledger.ask(|client| client.crdt_write_detailed(key, write, Some(&id))).map_err(|error| {
-        match error.kind() {
-            LedgerErrorKind::Unknown => Failure::new(
-                Exit::Timeout,
-                format!(
-                    "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
-                ),
+    ledger.ask(|client| client.crdt_write(key, write, Some(&id))).map_err(|error| match error.kind() {
+        LedgerErrorKind::Unknown => Failure::new(
+            Exit::Timeout,
+            format!(
+                "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
             ),
-            _ => failure(error),
-        }
+        ),
+        _ => failure(error),
     })
 }
 

@@ -44,7 +44,7 @@ pub(super) fn compare(
     let [any, these] = [any, these].map(|key| marker::lasting_key(&key));
     let recorded_at = |key| -> Result<_, Failure> {
         let history = ledger.history(key, 0, Some(NonZeroUsize::MIN))?;
-        Ok(history.changes.first().map(|first| first.change.height))
+        Ok(history.changes.first().map(|first| first.height))
     };
     let Some(height) = recorded_at(&any)? else {
         let readable = Some(list_prefix + &list).filter(|key| key.len() <= MAX_KEY_BYTES);
@@ -67,7 +67,7 @@ pub(super) fn compare(
 /// The recorded names, unless they were too long for a key or their block cannot be read, as after pruning.
 fn read_list(ledger: &Ledger, spread: &Spread, height: u64, prefix: &str) -> Option<String> {
     let block = match (ledger.chain(), spread) {
-        (Some(chain), _) => answers::block(&chain.get_block(Height(height)).ok()??),
+        (Some(chain), _) => answers::block(&chain.get_block(Height(height)).ok()??).ok()?,
         (None, Spread::Unsharded) => ledger.ask(|client| client.block(height)).ok()?,
         (None, _) => {
             let shard = ledger.ask(|client| client.route_key(prefix)).ok()?.shard;

@@ -46,7 +46,7 @@ impl Marker {
 
     /// Finds where to start. An unfinished import is always continued; a finished one is repeated only if `again`.
     pub(super) fn read(&self, ledger: &Ledger, again: bool) -> Result<Start, Failure> {
-        let Found { value: counter, height } = ledger.find(&self.counter_key, None)?.item;
+        let Found { value: counter, height, .. } = ledger.find(&self.counter_key, None)?;
         let row = match counter {
             Some(counter) => self.parse(&counter)?,
             None if !again && !ledger.history(&self.finished_key, 0, None)?.changes.is_empty() => self.rows,

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tensor_chain::Changeset;
-use tensor_client::wire::{Problem, Refused, TxCommit, Vector, WriteOperation};
+use tensor_client::wire::{Problem, Receipt, Refused, Vector, WriteOperation};
 use tensor_client::{Ledger, State};
 
 use self::script::{Condition, Script};
@@ -165,7 +165,7 @@ fn read(file: &Path) -> io::Result<String> {
     decode_text(bytes)
 }
 
-fn commit(ledger: &Ledger, script: &Script, request: &Changeset) -> Result<TxCommit, Failure> {
+fn commit(ledger: &Ledger, script: &Script, request: &Changeset) -> Result<Receipt, Failure> {
     let Script { batch, conditions, .. } = script;
     // The user's own begin height cannot be moved, so a conflict with it is final.
     let begins_here = batch.begin_height.is_none() && !conditions.is_empty();

@@ -155,7 +155,7 @@ fn assert_contents(addresses: &Addresses, expected: &Value) {
     for (key, changes) in expected["history"].as_object().unwrap() {
         let value = node.wait(client.get(key)).unwrap().value;
         assert_eq!(value.as_deref().map(hex).as_deref(), expected["values_hex"][key].as_str(), "{key}");
-        let history = node.wait(client.history(key, 0)).unwrap().changes.into_iter().map(|change| {
+        let history = node.wait(client.history(key, 0, None)).unwrap().changes.into_iter().map(|change| {
             let value = change.value.map(|data| hex(&data.into_bytes().unwrap()));
             json!({ "height": change.height, "operation": change.operation, "hex": value })
         });

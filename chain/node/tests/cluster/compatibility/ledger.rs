@@ -34,7 +34,7 @@ fn assert_contents(fixture: &Fixture, dir: &str) {
     // The histories include the deleted keys.
     for (key, changes) in expected["history"].as_object().unwrap() {
         assert_value(chain.get(key).unwrap(), &expected["values"][key], key);
-        let history = answers::history(&chain, key, Height(0)).unwrap().changes;
+        let history = answers::history(&chain, key, Height(0), None).unwrap().changes;
         assert_eq!(history.len(), changes.as_array().unwrap().len(), "{key}");
         for (change, expected) in history.into_iter().zip(changes.as_array().unwrap()) {
             assert_includes(expected, &json!({ "height": change.height, "op": change.operation }));

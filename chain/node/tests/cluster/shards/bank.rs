@@ -256,7 +256,7 @@ async fn history(client: &Client, key: &str) -> Vec<i64> {
     let shard = client.on_shard(shard_of(key, SHARDS));
     let (mut values, mut from) = (Vec::new(), Some(0));
     while let Some(height) = from {
-        let page = shard.history(key, height).await.unwrap();
+        let page = shard.history(key, height, None).await.unwrap();
         values.extend(page.changes.into_iter().map(|change| match change.value {
             Some(Data::Text(text)) => text.parse::<i64>().unwrap(),
             other => panic!("{key}: {other:?}"),
@@ -288,11 +288,12 @@ fn outcome<T>(result: Result<T, ClientError>) -> Outcome {
     match result {
         Ok(_) => Outcome::Committed,
         Err(ClientError::Unknown { .. }) => Outcome::Unknown,
-        Err(ClientError::Unavailable { .. } | ClientError::Refused(Problem::KeyConflict { .. })) => {
-            Outcome::NotApplied
-        }
+        Err(
+            ClientError::Unavailable { .. }
+            | ClientError::Refused { problem: Problem::KeyConflict { .. }, .. },
+        ) => Outcome::NotApplied,
         // It began below a new horizon.
-        Err(ClientError::Refused(Problem::BeginOutOfRange { begin, tip })) if begin < tip => {
+        Err(ClientError::Refused { problem: Problem::BeginOutOfRange { begin, tip }, .. }) if begin < tip => {
             Outcome::NotApplied
         }
         Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. } | Refused::Pruned { .. })) => {

@@ -7,10 +7,10 @@ use axum::Json as Answer;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use tensor_client::text::Data;
-use tensor_client::wire::{self, CommitOutcome, Kind, Problem, WriteBatch, WriteBatches};
+use tensor_client::wire::{self, Kind, Outcome, Outcomes, Problem, WriteBatch, WriteBatches};
 use tensor_cluster::api::{SessionRequest, Write};
 use tensor_kernels::DeltaVector;
 use tensor_shards::cut::Cut;
@@ -20,8 +20,7 @@ use super::{conflict, kv};
 use crate::http::body::Json;
 use crate::http::dispatch::Named;
 use crate::http::request::{Params, Session};
-use crate::service::commit::Verdict;
-use crate::service::commit::receipt_body;
+use crate::service::commit::{Verdict, Written};
 use crate::service::refusal::{Refusal, invalid, of_write};
 use crate::service::shards::{check_key, needs_shard};
 use crate::service::{Consistency, Service, ledger};
@@ -101,7 +100,7 @@ pub(super) async fn begin(
 #[cfg_attr(test, utoipa::path(post, path = "/v1/batch", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = WriteBatch, responses(
-    (status = 200, description = "Committed and durable", body = wire::TxCommit),
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 400, description = "The operations are invalid", body = wire::ProblemBody),
     (status = 409, description = "Conflict with another commit, a failed precondition, or a broken rule of the contract", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
@@ -164,7 +163,7 @@ pub(super) async fn respond(
 #[cfg_attr(test, utoipa::path(post, path = "/v1/batches", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = WriteBatches, responses(
-    (status = 200, description = "One result per batch", body = wire::CommitOutcomes),
+    (status = 200, description = "One result per batch", body = Outcomes),
     (status = 400, description = "No batches, or too many", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
 )))]
@@ -202,27 +201,20 @@ pub(super) async fn batches(
             Ok(delta) => (submitted.next().unwrap_or(Err(Problem::UnknownOutcome.into())), delta),
             Err(refusal) => (Err(refusal), None),
         };
-        let shard = outcome.as_ref().ok().and_then(|written| written.shard);
-        let outcome = match outcome {
-            Ok(written) => CommitOutcome::Durable(receipt_body(&written.committed)),
+        outcomes.push(match outcome {
+            Ok(written) => Outcome::Durable(Written { across: None, ..written }.into_receipt()),
             Err(Refusal { problem: problem @ Problem::DeltaConflict { .. }, .. })
                 if explained < MAX_EXPLAINED =>
             {
                 explained += 1;
-                CommitOutcome::Refused(conflict::explained(&service, problem, delta).await)
+                Outcome::Refused(conflict::explained(&service, problem, delta).await)
             }
-            Err(Refusal { cause: Some(cause), .. }) => CommitOutcome::Specific((*cause).into()),
-            Err(Refusal { problem, .. }) => CommitOutcome::Refused(within(&mut room, problem).into()),
-        };
-        outcomes.push(wire::InShard::new(outcome, shard));
+            Err(Refusal { problem, cause }) => {
+                Outcome::Refused(Refusal { problem: within(&mut room, problem), cause }.into())
+            }
+        });
     }
     Ok(Answer(Outcomes { outcomes }))
-}
-
-/// [`wire::CommitOutcomes`], with the shard of each receipt.
-#[derive(Debug, Serialize)]
-pub(super) struct Outcomes {
-    outcomes: Vec<wire::InShard<CommitOutcome>>,
 }
 
 /// The problem, without the values that it tells where there is no room for them in the answer any more.

@@ -50,7 +50,7 @@ pub(super) async fn put(
 /// Removes a rule.
 #[cfg_attr(test, utoipa::path(delete, path = "/v1/contract/{name}", operation_id = "remove_rule", params(("name" = String, Path)), responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
-    (status = 404, description = "The contract has no rule of this name", body = wire::RefusedBody),
+    (status = 404, description = "The contract has no rule of this name", body = wire::ProblemBody),
 )))]
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,

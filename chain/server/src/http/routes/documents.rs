@@ -47,7 +47,7 @@ pub(super) async fn collections(
 /// Returns a collection's dimension and metric.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/collections/{name}", operation_id = "get_collection", params(("name" = String, Path), GetParams), responses(
     (status = 200, description = "The collection", body = wire::Collection),
-    (status = 404, description = "There is no such collection", body = wire::RefusedBody))))]
+    (status = 404, description = "There is no such collection", body = wire::ProblemBody))))]
 pub(super) async fn collection(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -74,7 +74,7 @@ pub(super) async fn create(
 #[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/drop", operation_id = "drop_collection", params(("name" = String, Path)),
     request_body = wire::DropCollection, responses(
     (status = 200, description = "The collection is dropped", body = wire::Deleted),
-    (status = 404, description = "There never was such a collection", body = wire::RefusedBody))))]
+    (status = 404, description = "There never was such a collection", body = wire::ProblemBody))))]
 pub(super) async fn drop(
     State(service): State<Arc<Service>>,
     Name(name): Name,
@@ -139,7 +139,7 @@ pub(super) async fn count(
 #[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/delete", operation_id = "delete_documents", params(("name" = String, Path)),
     request_body = wire::DocumentDeletion, responses(
     (status = 200, description = "Committed and durable", body = wire::Deleted),
-    (status = 404, description = "There is no such collection", body = wire::RefusedBody),
+    (status = 404, description = "There is no such collection", body = wire::ProblemBody),
     (status = 409, description = "One of them was written meanwhile. Nothing was deleted; send it again", body = wire::ProblemBody))))]
 pub(super) async fn delete_many(
     State(service): State<Arc<Service>>,
@@ -152,13 +152,13 @@ pub(super) async fn delete_many(
 /// Changes the text or the metadata of a document atomically, and keeps its vector.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/collections/{name}/update", operation_id = "update_document", params(("name" = String, Path)),
     request_body = wire::DocumentUpdate, responses(
-    (status = 200, description = "Committed and durable", body = wire::TxCommit),
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 404, description = "There is no such document or collection", body = wire::ProblemBody))))]
 pub(super) async fn update(
     State(service): State<Arc<Service>>,
     Name(name): Name,
     Json(update): Json<wire::DocumentUpdate>,
-) -> Result<Answer<wire::TxCommit>, Refusal> {
+) -> Result<Answer<wire::Receipt>, Refusal> {
     Box::pin(writes::update(&ServiceStore(service), &name, &update)).await.map(Answer)
 }
 
@@ -194,7 +194,7 @@ pub(super) async fn get(
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
     request_body = wire::NewDocument, responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
-    (status = 404, description = "There is no such collection", body = wire::RefusedBody))))]
+    (status = 404, description = "There is no such collection", body = wire::ProblemBody))))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
     path: Key,

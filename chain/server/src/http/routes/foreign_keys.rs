@@ -127,7 +127,7 @@ async fn has_history(sharding: &Sharding, key: &str, from: u64) -> Result<Option
     if status != StatusCode::OK {
         return Err(failed(format!("shard {shard} gave no history: {}", String::from_utf8_lossy(&body))));
     }
-    let history: wire::TimedHistory = serde_json::from_slice(&body).map_err(failed)?;
+    let history: wire::History = serde_json::from_slice(&body).map_err(failed)?;
     Ok(Some(!history.changes.is_empty() || history.next.is_some()))
 }
 

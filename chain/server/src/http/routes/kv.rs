@@ -207,7 +207,7 @@ pub(super) struct ListParams {
 
 /// Lists existing keys in ascending order, one page at a time.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/kv", params(ListParams),
-    responses((status = 200, description = "A page of keys", body = wire::KeyPage,
+    responses((status = 200, description = "A page of keys", body = wire::Keys,
         headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,

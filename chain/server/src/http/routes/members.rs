@@ -12,10 +12,8 @@ use crate::service::refusal::Refusal;
 
 /// Returns this node's view of which members are alive. It needs no quorum.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/members", operation_id = "members",
-    responses((status = 200, description = "The members, and whether a quorum is reachable", body = wire::DetailedMembers))))]
-pub(super) async fn list(
-    State(service): State<Arc<Service>>,
-) -> Result<Json<wire::DetailedMembers>, Refusal> {
+    responses((status = 200, description = "The members, and whether a quorum is reachable", body = wire::Members))))]
+pub(super) async fn list(State(service): State<Arc<Service>>) -> Result<Json<wire::Members>, Refusal> {
     let gossip = service.gossip()?;
     let view = gossip.members();
     let partition = match view.partition {
@@ -24,13 +22,17 @@ pub(super) async fn list(
         Partition::Stalemate => wire::Partition::Stalemate,
     };
     let members = view.members.iter().map(member).collect();
-    let mut answer = wire::DetailedMembers::new(gossip.node().to_string(), members, partition);
-    answer.partition_unknown = view.is_quorum_assumed();
+    let answer = wire::Members {
+        node: gossip.node().to_string(),
+        members,
+        partition,
+        partition_unknown: view.is_quorum_assumed(),
+    };
     Ok(Json(answer))
 }
 
-fn member(member: &Member) -> wire::DetailedMember {
-    let mut shown = wire::DetailedMember::from(wire::GossipMember {
+fn member(member: &Member) -> wire::GossipMember {
+    wire::GossipMember {
         node: member.node.to_string(),
         state: match member.state {
             members::State::Healthy => MemberState::Healthy,
@@ -40,7 +42,7 @@ fn member(member: &Member) -> wire::DetailedMember {
         },
         incarnation: member.incarnation,
         rtt_ms: member.rtt.map(|rtt| rtt.as_micros() as f64 / 1e3),
-    });
-    (shown.heard, shown.clock_offset_ms) = (Some(member.heard), member.clock_offset_ms);
-    shown
+        heard: member.heard,
+        clock_offset_ms: member.clock_offset_ms,
+    }
 }

@@ -21,13 +21,14 @@ fn of_chain(service: &Service) -> Result<wire::Parameters, ChainError> {
 
 /// Returns this node's view of itself and the cluster, the chain's parameters, and what has run on the GPU.
 #[cfg_attr(test, utoipa::path(get, path = "/status",
-    responses((status = 200, description = "Status", body = wire::StatusWithParameters))))]
-pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::StatusWithParameters> {
-    let parameters = of_chain(&service).ok();
+    responses((status = 200, description = "Status", body = wire::Status))))]
+pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::Status> {
     let operations = crate::monitor::device_use::by_operation(&service.fallbacks());
-    let mut status = wire::StatusWithParameters::new(crate::service::status::own(&service), parameters);
-    status.device_use = operations.into_iter().map(|(name, used)| (name.to_owned(), used)).collect();
-    Answer(status)
+    Answer(wire::Status {
+        parameters: of_chain(&service).ok(),
+        device_use: operations.into_iter().map(|(name, used)| (name.to_owned(), used)).collect(),
+        ..crate::service::status::own(&service)
+    })
 }
 
 /// Returns the chain's dimension and conflict thresholds. They never change, so no quorum is needed.

@@ -1,6 +1,5 @@
 //! Query routes: proofs, histories, heights by time, blocks, similarity search and drift.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -72,25 +71,9 @@ pub(super) struct HistoryParams {
     consistency: Consistency,
 }
 
-/// One page of the operations on a key, oldest first, with their times.
-#[derive(Debug, serde::Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = TimedHistory))]
-pub(super) struct HistoryPage {
-    /// The key.
-    key: String,
-    /// The operations.
-    changes: Vec<wire::ReadableChange>,
-    /// If there are more operations, the `from` value of the next page.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<u64>,
-    /// The horizon, if the history was requested from its start and the operations below that height have been pruned.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pruned_below: Option<u64>,
-}
-
 /// Lists all operations on a key, one page at a time.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/history/{key}", params(("key" = String, Path), HistoryParams),
-    responses((status = 200, description = "A page of its history", body = HistoryPage,
+    responses((status = 200, description = "A page of its history", body = wire::History,
         headers(("x-height" = u64), ("x-applied-index" = u64))))))]
 pub(super) async fn history(
     State(service): State<Arc<Service>>,
@@ -99,12 +82,7 @@ pub(super) async fn history(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let HistoryParams { from, limit, .. } = params;
-    let history = service.look_up(move |chain| {
-        let wire::TimedHistory { key, changes, next } =
-            answers::timed_history(chain, &key, Height(from), limit)?;
-        let pruned_below = Some(chain.horizon().0).filter(|horizon| from == 0 && *horizon > 0);
-        Ok(HistoryPage { changes: wire::ReadableChange::all(&key, changes), key, next, pruned_below })
-    });
+    let history = service.look_up(move |chain| answers::history(chain, &key, Height(from), limit));
     Ok(as_of(point, history.await?))
 }
 
@@ -144,20 +122,9 @@ pub(super) struct BlockParams {
     consistency: Consistency,
 }
 
-/// A block with its delta, its codes and the documents that it wrote.
-#[derive(Debug, serde::Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct ReadableBlock {
-    #[serde(flatten)]
-    block: wire::BlockWithDelta,
-    /// The values that are documents, by their position in `operations`. Omitted if there are none.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    documents: BTreeMap<String, wire::DocumentContents>,
-}
-
 /// Returns a block with its operations, delta and codes.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), BlockParams), responses(
-    (status = 200, description = "The block", body = ReadableBlock,
+    (status = 200, description = "The block", body = wire::Block,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
 )))]
@@ -170,17 +137,12 @@ pub(super) async fn block(
     let height = Height(height);
     let read = move |chain: &tensor_chain::TensorChain| {
         let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-        let mut answer = answers::block_with_delta(&block)?;
+        let mut answer = answers::block(&block)?;
         if params.vectors {
-            answers::add_vectors(&block, &mut answer.block.operations);
+            answers::add_vectors(&block, &mut answer.operations);
         }
-        let documents = answer.block.operations.iter().enumerate().filter_map(|(position, operation)| {
-            Some((
-                position.to_string(),
-                wire::DocumentContents::stored_in(&operation.key, operation.value.as_ref())?,
-            ))
-        });
-        Ok(ReadableBlock { documents: documents.collect(), block: answer })
+        answers::add_documents(&mut answer);
+        Ok(answer)
     };
     let block = service.look_up(read).await?;
     Ok(as_of(point, block))
@@ -214,9 +176,8 @@ pub(super) async fn similar_to_block(
     let (height, k) = (Height(params.block), params.k.unwrap_or(10).min(MAX_NEAR));
     if let Some(sharding) = service.sharded() {
         let shard = shard.ok_or_else(|| needs_shard("`block`", None))?;
-        let mut similar = wire::MergedSimilar::default();
-        similar.blocks = search::similar_to_block((&service, sharding), (shard, height.0), k).await?.results;
-        return Ok(as_of(None, similar));
+        let blocks = search::similar_to_block((&service, sharding), (shard, height.0), k).await?.results;
+        return Ok(as_of(None, wire::Similar { blocks }));
     }
     let point = service.read_point(params.consistency).await?;
     let similar = service.search_index(move |chain| answers::similar_to_block(chain, height, k)).await?;
@@ -263,15 +224,11 @@ pub(super) async fn similar_to_vector(
             let found =
                 search::in_shards(ledger, vector.to_dense(), k, Among::Deltas { prefix, from, to }, &view)
                     .await?;
-            let mut similar = wire::MergedTransactions::default();
-            similar.transactions = found.results;
-            return Ok(as_of(found.point, similar));
+            return Ok(as_of(found.point, wire::SimilarTransactions { transactions: found.results }));
         }
         let among = Among::Blocks { except: None };
         let found = search::in_shards(ledger, vector.to_dense(), k.min(MAX_NEAR), among, &view).await?;
-        let mut similar = wire::MergedSimilar::default();
-        similar.blocks = found.results;
-        return Ok(as_of(found.point, similar));
+        return Ok(as_of(found.point, wire::Similar { blocks: found.results }));
     }
     let point = service.read_point(params.consistency).await?;
     let results = service.search_index(move |chain| match by {

@@ -66,7 +66,7 @@ pub(super) async fn rebalance(
 /// are in the same shard.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/route", request_body = wire::RouteQuery, responses(
     (status = 200, description = "The shard, and for a vector its tag", body = wire::Route),
-    (status = 404, description = "The chain has no codebook", body = wire::RefusedBody),
+    (status = 404, description = "The chain has no codebook", body = wire::ProblemBody),
 )))]
 pub(super) async fn route(
     State(service): State<Arc<Service>>,

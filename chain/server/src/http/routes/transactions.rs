@@ -22,7 +22,7 @@ use crate::service::{Service, ledger};
 #[cfg_attr(test, utoipa::path(post, path = "/v1/tx", operation_id = "commit_transaction", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Tx, responses(
-    (status = 200, description = "Committed and durable", body = wire::TxCommit),
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 400, description = "The operations or the token are invalid", body = wire::ProblemBody),
     (status = 409, description = "A conflict, a failed precondition, a broken rule of the contract, a deadlock or a lock timeout. No shard applied anything", body = wire::ProblemBody),
 )))]

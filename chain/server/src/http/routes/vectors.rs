@@ -32,7 +32,7 @@ use crate::service::refusal::{Refusal, invalid};
     (status = 304, description = "The value has an entity tag of if-none-match",
         headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The key does not exist, or the height is above the tip", body = wire::ProblemBody),
-    (status = 409, description = "The key holds a value that is not a vector", body = wire::RefusedBody),
+    (status = 409, description = "The key holds a value that is not a vector", body = wire::ProblemBody),
 )))]
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
@@ -76,7 +76,7 @@ pub(super) async fn put(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
     request_body = wire::Add, responses(
-    (status = 200, description = "Committed and durable, or left out as a duplicate", body = wire::Commit),
+    (status = 200, description = "Committed and durable, or left out as a duplicate", body = wire::Receipt),
     (status = 400, description = "The vector has another dimension than the chain, or the key holds something else than such a vector", body = wire::ProblemBody),
     (status = 409, description = "A conflict, or a broken rule of the contract", body = wire::ProblemBody),
 )))]
@@ -109,9 +109,11 @@ pub(super) async fn nearest(
     let vector = validated(&service, vector)?;
     let view = View { shard, at: at.map(point_in_past).transpose()?, consistency };
     let found = search::nearest(&service, vector, k, (metric, prefix), &view).await?;
-    let mut nearest = wire::MergedNearest::default();
-    nearest.height = found.point.map_or(0, |point| point.height.0);
-    (nearest.token, nearest.results) = (found.cut.map(|cut| cut.to_string()), found.results);
+    let nearest = wire::Nearest {
+        height: found.point.map_or(0, |point| point.height.0),
+        token: found.cut.map(|cut| cut.to_string()),
+        results: found.results,
+    };
     Ok(as_of(found.point, nearest))
 }
 

@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
 use serde::Deserialize;
 use tensor_chain::Height;
-use tensor_client::wire::{self, Problem, ProblemBody, Refused, RefusedBody};
+use tensor_client::wire::{self, Problem, ProblemBody, Refused};
 use tensor_shards::map::ShardId;
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
@@ -147,11 +147,8 @@ impl Watcher {
         };
         match event {
             Ok(event) => Some((event, Self { next: height.next(), ..self })),
-            Err(Refusal { problem, cause, .. }) => {
-                let data = match cause {
-                    Some(cause) => serde_json::to_string(&RefusedBody::from(*cause)).ok()?,
-                    None => serde_json::to_string(&ProblemBody::from(problem)).ok()?,
-                };
+            Err(refusal) => {
+                let data = serde_json::to_string(&ProblemBody::from(refusal)).ok()?;
                 Some((format!("event: problem\ndata: {data}\n\n").into(), self))
             }
         }

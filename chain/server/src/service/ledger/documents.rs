@@ -210,11 +210,7 @@ pub(crate) async fn search(
     let ((collection, cut), sharding) = described.zip(cut).zip(service.sharded()).ok_or_else(wrong_reply)?;
     let mut results = Vec::new();
     for (ranking, found) in rankings(search, &collection)?.into_iter().zip(found) {
-        let nearest = ranking.merge((service, sharding), &cut, found, search.k).await?;
-        results.push(Vec::from_iter(nearest.into_iter().map(|wire::InShard { mut item, shard, .. }| {
-            item.shard = shard;
-            item
-        })));
+        results.push(ranking.merge((service, sharding), &cut, found, search.k).await?);
     }
     Ok(at.of_results(results))
 }

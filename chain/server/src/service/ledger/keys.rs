@@ -112,13 +112,13 @@ pub(crate) async fn list(
     service: &Service,
     range: KeyRange,
     view: &View,
-) -> Result<(Option<ReadPoint>, wire::KeyPage), Refusal> {
+) -> Result<(Option<ReadPoint>, wire::Keys), Refusal> {
     let mut prefixes = scope::narrow(range.prefix.clone())?.into_iter().peekable();
     loop {
         let range = KeyRange { prefix: prefixes.next().unwrap_or_default(), ..range.clone() };
         let (point, mut found) = list_prefix(service, range, view).await?;
-        found.page.more |= prefixes.peek().is_some();
-        if !found.page.keys.is_empty() || prefixes.peek().is_none() {
+        found.more |= prefixes.peek().is_some();
+        if !found.keys.is_empty() || prefixes.peek().is_none() {
             return Ok((point, found));
         }
     }
@@ -128,8 +128,8 @@ async fn list_prefix(
     service: &Service,
     range: KeyRange,
     view: &View,
-) -> Result<(Option<ReadPoint>, wire::KeyPage), Refusal> {
-    let of_one = |(point, keys)| (Some(point), wire::KeyPage::new(keys, None));
+) -> Result<(Option<ReadPoint>, wire::Keys), Refusal> {
+    let of_one = |(point, keys)| (Some(point), keys);
     let Some(sharding) = service.sharded() else {
         let at = view.at_in(service, ROOT)?;
         return list_here(service, service.read_point(view.consistency).await?, range, at).await.map(of_one);
@@ -145,7 +145,7 @@ async fn list_prefix(
         async move { calls::ask::<(ReadPoint, wire::Keys)>(sharding, shard, &question).await }
     });
     let pages = try_join_all(pages).await?.into_iter().map(|(_, page)| page).collect();
-    Ok((None, wire::KeyPage::new(merged(pages, range.limit), Some(cut.to_string()))))
+    Ok((None, wire::Keys { token: Some(cut.to_string()), ..merged(pages, range.limit) }))
 }
 
 /// Lists keys of the service's own chain, which has reached `point`.
@@ -174,7 +174,7 @@ fn merged(pages: Vec<wire::Keys>, limit: usize) -> wire::Keys {
     keys.sort_unstable();
     // The codebook and the contract are in every shard.
     keys.dedup();
-    shortened(wire::Keys { height: 0, keys, more: end.is_some() }, limit)
+    shortened(wire::Keys { height: 0, keys, more: end.is_some(), token: None }, limit)
 }
 
 fn shortened(mut page: wire::Keys, limit: usize) -> wire::Keys {
@@ -196,8 +196,12 @@ mod tests {
 
     #[test]
     fn a_merged_page_ends_where_a_shard_may_have_more() {
-        let page =
-            |keys: &str, more| wire::Keys { height: 0, keys: keys.chars().map(String::from).collect(), more };
+        let page = |keys: &str, more| wire::Keys {
+            height: 0,
+            keys: keys.chars().map(String::from).collect(),
+            more,
+            token: None,
+        };
         assert_eq!(merged(vec![page("ac", true), page("abd", false)], 9), page("abc", true));
         assert_eq!(merged(vec![page("ac", false), page("abd", false)], 4), page("abcd", false));
         assert_eq!(merged(vec![page("ac", false), page("", false), page("b", false)], 2), page("ab", true));

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use tensor_chain::document::Document;
 use tensor_chain::{ChainError, Height, TensorChain, VectorError};
-use tensor_client::wire::{self, InShard, Problem};
+use tensor_client::wire::{self, Problem};
 use tensor_kernels::{DenseView, Metric, Wanted};
 use tensor_shards::cut::Cut;
 use tensor_shards::map::ShardId;
@@ -97,14 +97,21 @@ pub(super) struct Ranking {
     longest: f64,
 }
 
-/// A result that has a score.
+/// A result that has a score, and names its shard.
 pub(crate) trait Scored {
     fn score(&mut self) -> &mut f64;
+
+    fn in_shard(self, shard: ShardId) -> Self;
 }
 
 impl Scored for wire::NearKey {
     fn score(&mut self) -> &mut f64 {
         &mut self.score
+    }
+
+    fn in_shard(mut self, shard: ShardId) -> Self {
+        self.shard = Some(shard);
+        self
     }
 }
 
@@ -112,17 +119,32 @@ impl Scored for wire::Document {
     fn score(&mut self) -> &mut f64 {
         self.score.get_or_insert_default()
     }
+
+    fn in_shard(mut self, shard: ShardId) -> Self {
+        self.shard = Some(shard);
+        self
+    }
 }
 
 impl Scored for wire::Near {
     fn score(&mut self) -> &mut f64 {
         &mut self.cosine
     }
+
+    fn in_shard(mut self, shard: ShardId) -> Self {
+        self.shard = Some(shard);
+        self
+    }
 }
 
 impl Scored for wire::NearTransaction {
     fn score(&mut self) -> &mut f64 {
         &mut self.score
+    }
+
+    fn in_shard(mut self, shard: ShardId) -> Self {
+        self.shard = Some(shard);
+        self
     }
 }
 
@@ -162,7 +184,7 @@ impl Ranking {
         cut: &Cut,
         mut found: Vec<(ShardId, Candidate<T>)>,
         k: usize,
-    ) -> Result<Vec<InShard<T>>, Refusal> {
+    ) -> Result<Vec<T>, Refusal> {
         found.sort_by(|(_, a), (_, b)| b.high.total_cmp(&a.high));
         let open = undecided(&found.iter().map(|(_, one)| (one.low, one.high)).collect::<Vec<_>>(), k);
         let mut order: Vec<usize> = (0..found.len().min(k)).collect();
@@ -198,11 +220,11 @@ impl Ranking {
         }
         let mut found: Vec<_> = found.into_iter().map(Some).collect();
         let results = order.into_iter().filter_map(|place| found[place].take());
-        let mut results: Vec<_> = results.map(|(shard, one)| InShard::new(one.item, Some(shard))).collect();
+        let mut results: Vec<_> = results.map(|(shard, one)| one.item.in_shard(shard)).collect();
         // As in one chain, no rounded score is better than the one before it.
         for at in 1..results.len() {
-            let before = *results[at - 1].item.score();
-            let score = results[at].item.score();
+            let before = *results[at - 1].score();
+            let score = results[at].score();
             let is_better = if self.metric == Metric::L2 { *score < before } else { *score > before };
             if is_better {
                 *score = before;

@@ -7,7 +7,7 @@ use tensor_chain::document::DOCUMENT_KEY_PREFIX;
 use tensor_chain::{ChainError, Height, TensorChain, VectorError};
 use tensor_client::answers;
 use tensor_client::at::At;
-use tensor_client::wire::{self, InShard, MetricName};
+use tensor_client::wire::{self, MetricName};
 use tensor_kernels::SparseVec;
 use tensor_shards::cut::Cut;
 use tensor_shards::map::{ROOT, ShardId};
@@ -56,14 +56,7 @@ pub(crate) struct Found<T> {
     pub(crate) point: Option<ReadPoint>,
     /// The state that was searched, if it is that of all shards.
     pub(crate) cut: Option<Cut>,
-    pub(crate) results: Vec<InShard<T>>,
-}
-
-impl<T> Found<T> {
-    fn in_one(point: ReadPoint, shard: Option<ShardId>, results: impl IntoIterator<Item = T>) -> Self {
-        let results = results.into_iter().map(|item| InShard::new(item, shard)).collect();
-        Self { point: Some(point), cut: None, results }
-    }
+    pub(crate) results: Vec<T>,
 }
 
 /// Finds the `k` keys with a prefix whose vectors are nearest to `vector`, ties by key.
@@ -91,8 +84,8 @@ pub(crate) async fn nearest(
         let at = at.map(|at| at.height(chain)).transpose().map_err(VectorError::Chain)?;
         answers::nearest(chain, &vector, k, metric.into(), &prefix, at)
     };
-    let wire::Nearest { height, results } = service.search_index(search).await?;
-    Ok(Found::in_one(ReadPoint { height: Height(height), ..point }, None, results))
+    let wire::Nearest { height, results, .. } = service.search_index(search).await?;
+    Ok(Found { point: Some(ReadPoint { height: Height(height), ..point }), cut: None, results })
 }
 
 /// Finds the `k` blocks of all shards whose deltas are most similar to that of a block of one shard.
@@ -124,7 +117,8 @@ pub(crate) async fn in_shards<T: DeserializeOwned + Scored>(
     };
     if let Some(shard) = view.shard {
         let (_, point, candidates) = ask(shard, view.at_in(service, shard)?, view.consistency).await?;
-        return Ok(Found::in_one(point, Some(shard), candidates.into_iter().map(|one| one.item)));
+        let results = candidates.into_iter().map(|one| one.item.in_shard(shard)).collect();
+        return Ok(Found { point: Some(point), cut: None, results });
     }
     let cut = view.cut(service, sharding).await?;
     let asking = shards_of(&cut)

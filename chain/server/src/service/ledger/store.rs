@@ -40,12 +40,7 @@ impl Store for ServiceStore {
         Ok(keys::read(&self.0, key, &view(at)?, false).await?.found().map(|(_, value)| value))
     }
 
-    async fn keys(
-        &self,
-        prefix: &str,
-        after: Option<String>,
-        limit: usize,
-    ) -> Result<wire::KeyPage, Refusal> {
+    async fn keys(&self, prefix: &str, after: Option<String>, limit: usize) -> Result<wire::Keys, Refusal> {
         let range = KeyRange { prefix: prefix.to_owned(), after, limit, skips_documents: false };
         Ok(keys::list(&self.0, range, &View::default()).await?.1)
     }
@@ -59,7 +54,7 @@ impl Store for ServiceStore {
         documents::list(&self.0, name, &selection, &view).await
     }
 
-    async fn commit(&self, changeset: Changeset, begin: Option<&When>) -> Result<wire::TxCommit, Refusal> {
+    async fn commit(&self, changeset: Changeset, begin: Option<&When>) -> Result<wire::Receipt, Refusal> {
         let cut = if let Some(Past::Token(cut)) = view(begin)?.at { Some(cut) } else { None };
         let verdict = self.0.commit_transaction(Write { changeset, session: None }, cut, 0).await?;
         Ok(verdict.map_err(|error| of_write(error, None))?.into_receipt())

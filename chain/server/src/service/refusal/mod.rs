@@ -7,13 +7,12 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::{ChainError, ConflictCause, MissingHistory, Rejection, TransactionFailure, verdict};
 use tensor_client::text::Data;
-use tensor_client::wire::{BatchError, Leader, Problem, Refused, SEQUENCE_HEADER};
+use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, SEQUENCE_HEADER};
 use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError};
 use tensor_cluster::forward::Denied;
 
 /// Why a request failed, on its way to the client.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(from = "Received")]
 pub(crate) struct Refusal {
     #[serde(flatten)]
     pub(crate) problem: Problem,
@@ -21,28 +20,9 @@ pub(crate) struct Refusal {
     pub(crate) cause: Option<Box<Refused>>,
 }
 
-/// A refusal from another node. Those of earlier releases send no cause.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Received {
-    Current {
-        #[serde(flatten)]
-        problem: Problem,
-        // Naming a function makes the field required.
-        #[serde(deserialize_with = "Option::deserialize")]
-        cause: Option<Box<Refused>>,
-    },
-    Earlier(Problem),
-}
-
-impl From<Received> for Refusal {
-    fn from(received: Received) -> Self {
-        match received {
-            Received::Current { problem, cause } => Self { problem, cause },
-            Received::Earlier(problem) => {
-                Self { cause: Refused::from_problem(&problem).map(Box::new), problem }
-            }
-        }
+impl From<Refusal> for ProblemBody {
+    fn from(Refusal { problem, cause }: Refusal) -> Self {
+        cause.map_or_else(|| problem.into(), |cause| (*cause).into())
     }
 }
 
@@ -215,15 +195,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_reaches_another_node_in_any_words_and_earlier_nodes_understand_it() {
+    fn a_cause_reaches_another_node_in_any_words() {
         let reworded: Refused = serde_json::from_str(r#"{"code":"aborted","reason":"other words"}"#).unwrap();
         let lookalike = Refused::PreconditionFailed.nearest();
-        for sent in [Refusal::from(reworded), lookalike.clone().into(), Problem::Busy.into()] {
+        for sent in [Refusal::from(reworded), lookalike.into(), Problem::Busy.into()] {
             let message = serde_json::to_string(&sent).unwrap();
             assert_eq!(serde_json::from_str::<Refusal>(&message).unwrap(), sent);
-            assert_eq!(serde_json::from_str::<Problem>(&message).unwrap(), sent.problem);
         }
-        let of_earlier_node: Refusal = serde_json::from_value(serde_json::json!(lookalike)).unwrap();
-        assert_eq!(of_earlier_node, Refused::PreconditionFailed.into());
     }
 }

@@ -29,7 +29,7 @@ pub(in crate::http) struct LogParams {
 /// Returns entries of a log, each with its origin, sequence number and time, and the size of the log.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/crdt-log/{key}", operation_id = "crdt_log", params(("key" = String, Path), LogParams), responses(
     (status = 200, description = "One page of entries", body = CrdtLog, headers(("x-ledger" = bool))),
-    (status = 404, description = "The key has no log on this node", body = tensor_client::wire::RefusedBody),
+    (status = 404, description = "The key has no log on this node", body = tensor_client::wire::ProblemBody),
 )))]
 pub(in crate::http) async fn page(
     State(service): State<Arc<Service>>,
@@ -65,7 +65,7 @@ fn entry(item: &LogItem) -> CrdtLogEntry {
     request_body = CrdtTrim, responses(
     (status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
         headers(("x-ledger" = bool))),
-    (status = 409, description = "The key holds another type", body = tensor_client::wire::RefusedBody),
+    (status = 409, description = "The key holds another type", body = tensor_client::wire::ProblemBody),
 )))]
 pub(in crate::http) async fn trim(
     State(service): State<Arc<Service>>,
@@ -79,5 +79,5 @@ pub(in crate::http) async fn trim(
     };
     let gossip = service.gossip()?;
     let applied = gossip.trim(&key, trim).await?;
-    Ok(Local(CrdtReceipt { node: gossip.node().to_string(), applied, ledger: false }))
+    Ok(Local(CrdtReceipt::new(gossip.node().to_string(), applied)))
 }

@@ -32,7 +32,7 @@ pub(in crate::http) struct GetParams {
 /// Returns the value of a key in this node's CRDT store. This is not the ledger.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/crdt/{key}", operation_id = "crdt_get", params(("key" = String, Path), GetParams), responses(
     (status = 200, description = "The type and the value", body = CrdtValue, headers(("x-ledger" = bool))),
-    (status = 404, description = "The key has no value on this node", body = tensor_client::wire::RefusedBody),
+    (status = 404, description = "The key has no value on this node", body = tensor_client::wire::ProblemBody),
 )))]
 pub(in crate::http) async fn get(
     State(service): State<Arc<Service>>,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
-use tensor_client::wire::{self, CrdtReceipt, CrdtWrite, CrdtWritten, IDEMPOTENCY_KEY_HEADER};
+use tensor_client::wire::{self, CrdtReceipt, CrdtWrite, IDEMPOTENCY_KEY_HEADER};
 use tensor_gossip::crdt::{Kind, Operation, Value};
 
 use super::values::stored;
@@ -39,16 +39,16 @@ impl FromRequestParts<Api> for Idempotency {
 /// Writes to a counter, a register, a log or a pattern, without a quorum. This is not the ledger.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/crdt/{key}", operation_id = "crdt_write", params(("key" = String, Path), Idempotency),
     request_body = CrdtWrite, responses(
-    (status = 200, description = "Durable on this node; the others receive it later", body = CrdtWritten,
+    (status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
         headers(("x-ledger" = bool))),
-    (status = 409, description = "The key holds another type", body = wire::RefusedBody),
+    (status = 409, description = "The key holds another type", body = wire::ProblemBody),
 )))]
 pub(in crate::http) async fn write(
     State(service): State<Arc<Service>>,
     Key(key): Key,
     idempotency: Idempotency,
     Json(write): Json<CrdtWrite>,
-) -> Result<Local<CrdtWritten>, Refusal> {
+) -> Result<Local<CrdtReceipt>, Refusal> {
     let operation = match write {
         CrdtWrite::Counter { add } => Operation::Add(add),
         CrdtWrite::Register { value } => Operation::Set(stored(&value)?),
@@ -70,7 +70,7 @@ pub(in crate::http) async fn delete(
     State(service): State<Arc<Service>>,
     Key(key): Key,
     idempotency: Idempotency,
-) -> Result<Local<CrdtWritten>, Refusal> {
+) -> Result<Local<CrdtReceipt>, Refusal> {
     apply(&service, &key, Operation::Delete, idempotency).await
 }
 
@@ -80,14 +80,14 @@ pub(in crate::http) async fn delete(
     (status = 200, description = "Durable on this node; the others receive it later", body = CrdtReceipt,
         headers(("x-ledger" = bool))),
     (status = 400, description = "The key has no value, or the pattern has no such version", body = wire::ProblemBody),
-    (status = 409, description = "The key holds another type", body = wire::RefusedBody),
+    (status = 409, description = "The key holds another type", body = wire::ProblemBody),
 )))]
 pub(in crate::http) async fn resolve(
     State(service): State<Arc<Service>>,
     Key(key): Key,
     idempotency: Idempotency,
     Json(wire::Resolution { keep, .. }): Json<wire::Resolution>,
-) -> Result<Local<CrdtWritten>, Refusal> {
+) -> Result<Local<CrdtReceipt>, Refusal> {
     let keep = keep.map(|version| version.parse()).transpose().map_err(|error| invalid("keep", error))?;
     apply(&service, &key, Operation::Resolve { keep }, idempotency).await
 }
@@ -97,7 +97,7 @@ async fn apply(
     key: &str,
     operation: Operation,
     idempotency: Idempotency,
-) -> Result<Local<CrdtWritten>, Refusal> {
+) -> Result<Local<CrdtReceipt>, Refusal> {
     let gossip = service.gossip()?;
     // A deletion is how a user frees space.
     if operation != Operation::Delete {
@@ -106,7 +106,7 @@ async fn apply(
     let is_append = matches!(operation, Operation::Append(_));
     let written = gossip.write(key, operation, idempotency.key.as_deref()).await?;
     let (node, applied) = (gossip.node().to_string(), written.delta.is_some());
-    let mut answer = CrdtWritten::from(CrdtReceipt { node, applied, ledger: false });
+    let mut answer = CrdtReceipt::new(node, applied);
     if let Some(Value::Log(items)) =
         written.delta.filter(|_| is_append).and_then(|delta| delta.value_of(Kind::Log))
     {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use axum::http::Method;
 use serde_json::{Value, json};
-use tensor_client::wire::{RefusedBody, VectorKind};
+use tensor_client::wire::VectorKind;
 use tensor_shards::map::MAX_SHARDS;
 use utoipa::OpenApi;
 
@@ -25,7 +25,7 @@ use crate::service::Consistency;
     info(title = "Tensor Chain", description = "A ledger whose transactions carry a delta vector beside their key writes."),
     modifiers(&Roles),
     // Only parameters and shared responses refer to these, so they are not collected from the handlers.
-    components(schemas(Consistency, RefusedBody, VectorKind)),
+    components(schemas(Consistency, VectorKind)),
     paths(
         routes::parameters::status, routes::parameters::parameters, routes::parameters::genesis, routes::conflict::explain,
         audit::keys, audit::checkpoint, audit::proof, audit::consistency,

@@ -58,11 +58,11 @@ pub(super) fn add_to(operation: &mut Value, route: &Route, method: &Method) {
 }
 
 fn response(status: u16, description: &str) -> Value {
-    let schema = match status {
-        // The HTTP library sends it, without a body.
-        431 => return json!({ "description": description }),
-        412 | 422 => "#/components/schemas/RefusedBody",
-        _ => "#/components/schemas/ProblemBody",
-    };
+    // The HTTP library sends it, without a body.
+    if status == 431 {
+        return json!({ "description": description });
+    }
+
+    let schema = "#/components/schemas/ProblemBody";
     json!({ "description": description, "content": { "application/json": { "schema": { "$ref": schema } } } })
 }
