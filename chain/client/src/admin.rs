@@ -139,7 +139,7 @@ impl Admin {
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
     pub async fn transfer(&self, node: &str) -> Result<(), ClientError> {
-        // Nodes of earlier releases refuse the field `shard`.
+        // Nodes before 0.1.5 refuse the field `shard`.
         let body = match self.client.shard {
             Some(shard @ 1..) => json!({ "node": node, "shard": shard }),
             _ => json!({ "node": node }),

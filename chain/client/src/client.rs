@@ -296,7 +296,7 @@ impl Client {
     /// Returns the cluster version and the members' versions, from one node, chosen as by [`status`](Self::status).
     ///
     /// # Errors
-    /// No node responds, or it runs release 0.1.0, which answers [`Problem::NoSuchRoute`].
+    /// No node responds. Each is tried once.
     pub async fn versions(&self) -> Result<wire::Versions, ClientError> {
         self.json(&Request { once_per_node: true, ..Request::read("/version".to_owned()) }).await
     }

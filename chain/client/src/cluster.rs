@@ -10,7 +10,7 @@ impl Client {
     /// collects it itself. Members that hang can delay the response by up to 4.5 s.
     ///
     /// # Errors
-    /// No node responds; [`NoSuchRoute`](wire::Problem::NoSuchRoute) from a node of an older version.
+    /// No node responds.
     pub async fn cluster(&self) -> Result<wire::ClusterView, ClientError> {
         self.json(&Request { once_per_node: true, ..Request::read("/v1/cluster".to_owned()) }).await
     }

@@ -70,7 +70,7 @@ impl Credentials {
     }
 
     /// Whether no token may be sent in the clear. A client that is not set up for TLS or tokens may send an admin
-    /// request through a plain proxy, as in version 0.1.0.
+    /// request through a plain proxy.
     pub(crate) const fn forbids_cleartext(&self) -> bool {
         self.trust.is_some() || self.token.is_some() && !self.is_token_optional
     }

@@ -12,7 +12,7 @@ impl Client {
     /// Returns the chain's dimension and conflict thresholds.
     ///
     /// # Errors
-    /// No node with a chain responds; [`NoSuchRoute`](wire::Problem::NoSuchRoute) from a node of an older version.
+    /// No node with a chain responds.
     pub async fn parameters(&self) -> Result<wire::Parameters, ClientError> {
         self.json(&Request::read("/v1/parameters".to_owned())).await
     }
@@ -31,8 +31,7 @@ impl Admin {
     /// Like [`initialize`](Self::initialize), with these parameters instead of the defaults.
     ///
     /// # Errors
-    /// The parameters are invalid, the node is already in a cluster, or the token is wrong. A node of an older version
-    /// answers [`NoSuchRoute`](wire::Problem::NoSuchRoute) and stays uninitialized.
+    /// The parameters are invalid, the node is already in a cluster, or the token is wrong.
     pub async fn initialize_with(&self, parameters: wire::Parameters) -> Result<(), ClientError> {
         self.client.done(&self.request("genesis", &json!(parameters))).await
     }

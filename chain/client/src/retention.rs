@@ -15,7 +15,7 @@ impl Client {
     /// Returns the live keys, the size of the history and the horizon, as one node has them.
     ///
     /// # Errors
-    /// No node with a chain responds; [`NoSuchRoute`](wire::Problem::NoSuchRoute) from a node of an older version.
+    /// No node with a chain responds.
     pub async fn usage(&self) -> Result<wire::Usage, ClientError> {
         self.json(&Request::read("/v1/usage".to_owned())).await
     }

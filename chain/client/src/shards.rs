@@ -23,8 +23,7 @@ impl Client {
     /// Returns each shard's leader, replicas and size. A cluster without shards reports one.
     ///
     /// # Errors
-    /// No node responds before the deadline; [`NoSuchRoute`](crate::wire::Problem::NoSuchRoute) from a node of an older
-    /// version.
+    /// No node responds before the deadline.
     pub async fn shards(&self) -> Result<ShardMap, ClientError> {
         self.json(&Request::read("/v1/shards".to_owned())).await
     }

@@ -120,7 +120,10 @@ async fn requests_carry_the_token_and_share_a_connection_also_after_a_redirect()
     let follower = Server::start(ca.valid(), "307 Temporary Redirect", &body).await;
     let client = client(&[&follower], ca.credentials());
     for _ in 0..3 {
-        assert_eq!(get(&client).await.unwrap(), Found { value: Some(b"value".to_vec()), height: 3 });
+        assert_eq!(
+            get(&client).await.unwrap(),
+            Found { value: Some(b"value".to_vec()), height: 3, shard: None }
+        );
     }
     assert_eq!((follower.requests().len(), leader.requests().len()), (1, 3));
     for (connection, request) in leader.requests() {
@@ -192,7 +195,7 @@ async fn a_token_is_not_sent_in_the_clear_beyond_loopback() {
     }
     assert!(server.requests().is_empty());
 
-    // As in version 0.1.0, a client that is not set up for TLS sends the admin token, in admin requests alone.
+    // A client that is not set up for TLS sends the admin token, in admin requests alone.
     let optional = Credentials::default().with_optional_token("secret".to_owned());
     let plain = Client::with_credentials(&endpoints, ClientConfig::default(), optional).unwrap();
     get(&plain).await.unwrap();

@@ -56,8 +56,10 @@ pub enum AuditorError {
         /// Number of voters.
         voters: usize,
     },
-    /// Too few voters signed, and this one runs a release without signed checkpoints.
-    #[error("no quorum signed the checkpoint: node {node} does not sign checkpoints; upgrade it")]
+    /// Too few voters signed, and this one refused the request, as a node does while it starts or stops.
+    #[error(
+        "no quorum signed the checkpoint: node {node} does not sign checkpoints; retry if it is starting or stopping"
+    )]
     Unsupported {
         /// The voter.
         node: NodeId,

@@ -74,14 +74,6 @@ impl Failure {
         }
     }
 
-    /// A request to a route that older nodes lack. `lack` describes their version.
-    pub(crate) fn of_route(error: LedgerError, lack: &str) -> Self {
-        match error.is_old_node() {
-            true => Self::new(Exit::Failed, format!("the node runs an older version, {lack}: upgrade it")),
-            false => error.into(),
-        }
-    }
-
     /// The code.
     #[must_use]
     pub const fn exit(&self) -> Exit {

@@ -55,7 +55,7 @@ impl Ledger {
         let mut found = match self.ask(|client| client.search_documents(collection, &sent)) {
             Err(error) if is_too_much(&error) => {
                 (sent.ids_only, sent.with_vectors) = (true, false);
-                // A node of an earlier release does not know the field, and its first refusal says more.
+                // The first refusal is of the search that the caller asked for.
                 self.ask(|client| client.search_documents(collection, &sent)).map_err(|_| error)?
             }
             found => found?,

@@ -124,13 +124,6 @@ impl LedgerError {
         if let Self::Cluster(error) = self { error.problem() } else { None }
     }
 
-    /// Whether the node is of a version without this route.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_old_node(&self) -> bool {
-        self.problem() == Some(&Problem::NoSuchRoute)
-    }
-
     pub(super) fn invalid(what: &str, reason: impl ToString) -> Self {
         Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() }.into()
     }

@@ -25,8 +25,8 @@ impl ClusterView {
     }
 }
 
-/// One member of a [`ClusterView`]. It has a status or an error, or neither if its version cannot report a
-/// status to other nodes.
+/// One member of a [`ClusterView`]. It has a status or an error, or neither if it does not report
+/// to other nodes, as while it starts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]

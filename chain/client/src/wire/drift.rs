@@ -93,15 +93,13 @@ impl fmt::Display for DriftSeries {
         for DriftPoint { from, to, errors } in &self.points {
             write!(f, "\n{from:>8}  {to:>8}  {}", errors.columns())?;
         }
-        // A node of an earlier release lists only the first.
-        let changes = if self.changes.is_empty() { self.change.as_slice() } else { &self.changes };
-        for DriftChange { height, before, after } in changes {
+        for DriftChange { height, before, after } in &self.changes {
             write!(
                 f,
                 "\nlasting change at height {height}: mean error {before:.4} before, {after:.4} after"
             )?;
         }
-        if changes.is_empty() { f.write_str("\nno lasting change") } else { Ok(()) }
+        if self.changes.is_empty() { f.write_str("\nno lasting change") } else { Ok(()) }
     }
 }
 

@@ -4,7 +4,7 @@
 //!
 //! An empty frame probes the leader before the first request and after any failure. A link reports a peer
 //! without the service and a service that failed halfway alike, as refused. Only the probe tells them apart:
-//! a refused probe means an older leader, and a refused frame after it has an unknown outcome.
+//! after a refused probe nothing is sent, and a refused frame after an accepted one has an unknown outcome.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -54,8 +54,6 @@ impl Framing {
 pub(super) enum Undelivered {
     /// It never left this node.
     NotSent,
-    /// It was not sent, because the leader does not accept forwarded requests.
-    Unsupported,
     /// The leader may have received it.
     Lost,
 }
@@ -144,7 +142,7 @@ impl Task {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
             }
         }
-        self.refuse_waiting(Undelivered::NotSent);
+        self.refuse_waiting();
         self.calls.detach_all();
     }
 
@@ -173,13 +171,12 @@ impl Task {
         let call = self.link.call(&self.leader, Channel::Bulk, encode_frame::<Request>(&[]));
         match timeout(PROBE_TIMEOUT, call).await {
             Ok(Ok(_)) => self.is_probed.store(true, Relaxed),
-            Ok(Err(LinkError::Refused { .. })) => self.refuse_waiting(Undelivered::Unsupported),
-            _ => self.refuse_waiting(Undelivered::NotSent),
+            _ => self.refuse_waiting(),
         }
     }
 
-    fn refuse_waiting(&mut self, why: Undelivered) {
-        self.waiting.drain(..).for_each(|job| drop(job.reply.send(Err(why))));
+    fn refuse_waiting(&mut self) {
+        self.waiting.drain(..).for_each(|job| drop(job.reply.send(Err(Undelivered::NotSent))));
     }
 
     /// Starts a call with the waiting requests that fit a frame.

@@ -158,7 +158,6 @@ impl Forwarder {
     ///
     /// # Errors
     /// [`NotLeader`](SubmitError::NotLeader) without a leader if none took the write within [`LEADER_WAIT`].
-    /// It names the leader only if that node does not accept forwarded writes.
     pub async fn submit(&self, write: Write) -> WriteResult {
         self.submit_many(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown))
     }
@@ -289,7 +288,7 @@ impl Forwarder {
         writes: &[Write],
         attempts: &mut Attempts,
     ) -> Result<Vec<WriteResult>, Denied> {
-        // An older leader would not refuse what it does not support, so that is never sent.
+        // What the cluster version does not support is never sent, since the leader might not decode it.
         let version = match self.0.replica.version_for(writes).await {
             Ok(version) => version,
             Err(error) => return Ok(vec![Err(without_leader(error))]),
@@ -336,7 +335,6 @@ impl Forwarder {
         match timeout(self.0.replica.write_timeout(), response).await {
             Ok(Ok(Ok(response))) => Ok(response),
             Ok(Ok(Err(Undelivered::NotSent))) => Err(NO_LEADER),
-            Ok(Ok(Err(Undelivered::Unsupported))) => Err(SubmitError::NotLeader { leader: Some(leader) }),
             _ => Err(SubmitError::Unknown),
         }
     }

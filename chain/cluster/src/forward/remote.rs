@@ -73,7 +73,7 @@ impl Remote {
         self.batcher.push(Job { request, reply, queued: Instant::now(), _room });
         match timeout(self.write_timeout, response).await {
             Ok(Ok(Ok(response))) => Ok(response),
-            Ok(Ok(Err(Undelivered::NotSent | Undelivered::Unsupported))) => Err(SubmitError::Retry),
+            Ok(Ok(Err(Undelivered::NotSent))) => Err(SubmitError::Retry),
             _ => Err(SubmitError::Unknown),
         }
     }

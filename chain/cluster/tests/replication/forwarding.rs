@@ -119,13 +119,16 @@ async fn an_error_says_whether_the_write_may_have_been_applied() {
     let learner = cluster.add().await;
     cluster.node(0).add_learner(cluster.peer(learner)).await.unwrap();
     cluster.until(learner, |status| status.leader.is_some()).await;
+
+    // A leader that refuses the probe is sent nothing. The wait for it has a forwarder of its own, whose outage would
+    // fail later requests at once.
+    let early = Forwarder::new(cluster.node(learner).clone());
+    let no_leader = SubmitError::NotLeader { leader: None };
+    assert_eq!(early.submit(put("early", "v", None)).await, Err(no_leader.clone()));
+    assert_eq!(early.open_session().await, Err(no_leader));
+    assert_eq!(early.statistics().calls, 0);
+
     let node = Forwarder::new(cluster.node(learner).clone());
-
-    // A leader without the service, like one of an older version, is named.
-    let elsewhere = SubmitError::NotLeader { leader: Some(cluster.peer(0)) };
-    assert_eq!(node.submit(put("old", "v", None)).await, Err(elsewhere.clone()));
-    assert_eq!(node.open_session().await, Err(elsewhere));
-
     let failing = Arc::new(Failing(AtomicUsize::new(0)));
     cluster.node(0).register(ServiceId::Forward, failing.clone());
     assert_eq!(node.submit(put("failed", "v", None)).await, Err(SubmitError::Unknown));

@@ -27,8 +27,6 @@ pub(super) struct Other {
     /// The hash of its addresses in the roster.
     pub(super) addresses: Hash,
     pub(super) record: Option<Record>,
-    /// When a member that does not gossip last refused a packet.
-    pub(super) refused_at: Duration,
 }
 
 impl Other {
@@ -111,7 +109,7 @@ impl Membership {
             let other = self.others.entry(node).or_insert_with(|| {
                 self.prober.apply(Id { node, incarnation: 0 }, foca::State::Alive, false);
                 let member = Member::listed(node, voter);
-                Other { member, addresses, record: None, refused_at: Duration::ZERO }
+                Other { member, addresses, record: None }
             });
             (other.member.voter, other.addresses) = (voter, addresses);
         }
@@ -150,20 +148,6 @@ impl Membership {
             }
         }
         self.flush(now);
-    }
-
-    /// Reports that `node` refused a packet. It is running but has no gossip service, so it cannot refute:
-    /// until it sends a packet, its refusals count as its answers.
-    pub fn refused(&mut self, now: Duration, node: NodeId) {
-        self.advance(now);
-        let Some(other) = self.others.get_mut(&node) else { return };
-        (other.refused_at, other.member.heard) = (self.clock.now(), true);
-        // A node that is shutting down refuses too.
-        if other.member.state != State::Left {
-            other.member.gossips = false;
-            self.prober.forget(other.id());
-            self.set_state(node, State::Healthy);
-        }
     }
 
     /// Notes the wall time that a member gave at some moment within `during`, on this node's wall clock.
@@ -223,20 +207,17 @@ impl Membership {
         self.prober.set_time(self.clock.now());
     }
 
-    /// Asks every suspect and every member without gossip for an answer, and one of the failed or left members,
+    /// Asks every suspect for an answer, and one of the failed or left members,
     /// which is how the sides of a partition find each other again.
     fn contact_doubtful_members(&mut self) {
-        let silent_since = self.clock.now().saturating_sub(self.config.probe_interval() * 2);
-        let (mut asked, mut gone, mut silent) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut asked, mut gone) = (Vec::new(), Vec::new());
         for (&node, other) in &self.others {
-            match (other.member.state, other.member.gossips) {
-                (State::Healthy, true) => {}
-                (State::Healthy, false) if other.refused_at < silent_since => silent.push(node),
-                (State::Healthy | State::Suspect, _) => asked.push(node),
-                (State::Failed | State::Left, _) => gone.push(node),
+            match other.member.state {
+                State::Healthy => {}
+                State::Suspect => asked.push(node),
+                State::Failed | State::Left => gone.push(node),
             }
         }
-        silent.iter().for_each(|&node| self.set_state(node, State::Suspect));
         asked.extend(gone.choose(&mut self.rng));
         for node in asked {
             self.send(node, Message::Announce, Vec::new());
@@ -245,8 +226,7 @@ impl Membership {
 
     /// Suspects a healthy member, unless it has refuted since that incarnation.
     pub(super) fn suspect(&mut self, id: Id) {
-        let applies =
-            |other: &Other| other.id() == id && other.member.gossips && other.member.state == State::Healthy;
+        let applies = |other: &Other| other.id() == id && other.member.state == State::Healthy;
         if self.others.get(&id.node).is_some_and(applies) {
             self.prober.apply(id, foca::State::Suspect, true);
             self.set_state(id.node, State::Suspect);

@@ -64,7 +64,6 @@ impl Membership {
     fn accept(&mut self, now: Duration, packet: Packet) {
         let (src, message) = (packet.header.src, packet.header.message.clone());
         let refuted = self.refute(&packet);
-        self.resume_gossip_with(src.node);
         for record in &packet.records {
             self.learn(src.node, record);
         }
@@ -127,16 +126,6 @@ impl Membership {
         true
     }
 
-    /// Goes back to probing a member that used to refuse packets.
-    fn resume_gossip_with(&mut self, node: NodeId) {
-        if let Some(other) = self.others.get_mut(&node).filter(|other| !other.member.gossips) {
-            other.member.gossips = true;
-            self.prober.forget(other.id());
-            self.prober.apply(other.id(), foca::State::Alive, false);
-            self.set_state(node, State::Healthy);
-        }
-    }
-
     fn learn(&mut self, from: NodeId, record: &Record) {
         let node = record.id.node;
         let Some(other) = self.others.get_mut(&node) else { return };
@@ -151,7 +140,6 @@ impl Membership {
         }
         if is_news {
             other.member.incarnation = record.id.incarnation;
-            other.member.gossips = true;
             other.record = Some(record.clone());
             let left = record.status == Status::Left;
             self.prober.apply(record.id, if left { foca::State::Down } else { foca::State::Alive }, true);

@@ -82,8 +82,6 @@ pub struct Member {
     pub rtt: Option<Duration>,
     /// Whether it votes in Raft.
     pub voter: bool,
-    /// False if it refuses gossip, as an older release does.
-    pub gossips: bool,
     /// The root of its CRDT store, as last heard.
     pub root: Option<Hash>,
     /// Whether this node has heard from it since it started. Until then `Healthy` only means that no probe has failed.
@@ -96,7 +94,7 @@ impl Member {
     /// A member of which only the roster has told.
     pub(super) const fn listed(node: NodeId, voter: bool) -> Self {
         let (state, rtt, root, clock_offset_ms) = (State::Healthy, None, None, None);
-        Self { node, state, incarnation: 0, rtt, voter, gossips: true, root, heard: false, clock_offset_ms }
+        Self { node, state, incarnation: 0, rtt, voter, root, heard: false, clock_offset_ms }
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::join_all;
 use tensor_chain::{Identity, NodeId};
 use tensor_cluster::api::{Member, Peer};
-use tensor_cluster::link::{Channel, LinkError};
+use tensor_cluster::link::Channel;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -99,9 +99,7 @@ impl Shared {
             *roster = members;
             detector.changed.notify_one();
         }
-        // A member without the services would only use up the fan-out.
-        let peers =
-            membership.view().members.into_iter().filter(|member| member.gossips && member.node != self.me());
+        let peers = membership.view().members.into_iter().filter(|member| member.node != self.me());
         self.replicator.set_peers(&peers.map(|member| member.node).collect::<Vec<_>>());
     }
 
@@ -146,18 +144,11 @@ impl Shared {
         let Some(peer) = self.peer(to) else { return };
         let (sent_ms, sent) =
             (self.host.now_ms(), self.links.gossip.call(&peer, Channel::Urgent, packet.into()));
-        match timeout(self.config.request_timeout, sent).await {
-            Ok(Ok(time)) => {
-                if let Ok(theirs_ms) = time[..].try_into().map(u64::from_le_bytes) {
-                    let during = [sent_ms, self.host.now_ms()];
-                    lock(&self.detector.membership).told_time(to, theirs_ms, during);
-                }
-            }
-            Ok(Err(LinkError::Refused { .. })) => {
-                lock(&self.detector.membership).refused(self.detector.origin.elapsed(), to);
-                self.detector.changed.notify_one();
-            }
-            _ => {}
+        if let Ok(Ok(time)) = timeout(self.config.request_timeout, sent).await
+            && let Ok(theirs_ms) = time[..].try_into().map(u64::from_le_bytes)
+        {
+            let during = [sent_ms, self.host.now_ms()];
+            lock(&self.detector.membership).told_time(to, theirs_ms, during);
         }
     }
 

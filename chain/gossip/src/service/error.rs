@@ -37,7 +37,7 @@ pub enum GossipError {
         node: NodeId,
     },
     /// A member that is needed has no CRDT store.
-    #[error("node {node} does not serve the CRDT store; upgrade it, or retry if it is starting or stopping")]
+    #[error("node {node} does not serve the CRDT store; retry if it is starting or stopping")]
     Unsupported {
         /// The member.
         node: NodeId,

@@ -48,7 +48,6 @@ impl Gossip {
     pub fn gossip_service(&self) -> Arc<dyn PeerService> {
         self.service(|shared, from, packet| {
             shared.receive(from, &packet);
-            // Earlier releases send nothing here, and read nothing.
             Box::pin(ready(Some(Bytes::copy_from_slice(&shared.host.now_ms().to_le_bytes()))))
         })
     }

@@ -23,7 +23,7 @@ pub struct Write {
     pub idempotency_key: Option<String>,
 }
 
-/// A write or a trim, which the released [`Operation`] has no variant for.
+/// A write or a trim.
 #[derive(Debug)]
 pub(crate) enum Change {
     Write(Write),

@@ -14,7 +14,7 @@ use tensor_tools::config::Format;
 use tensor_tools::progress::Progress;
 use tensor_tools::{notice, output};
 
-use super::{InitArgs, cluster_status, crdt, shards, source, tickets};
+use super::{InitArgs, cluster_status, shards, source, tickets};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -168,7 +168,7 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &admin()?, discard),
         ClusterAction::Status => cluster_status::run(config, ledger),
         ClusterAction::Members => {
-            let members = status_client(config)?.ask(Client::members).map_err(crdt::failure)?;
+            let members = status_client(config)?.ask(Client::members)?;
             Ok(output::answer(config.output, &members)?)
         }
         ClusterAction::Ticket { valid_for } => tickets::issue(config, &admin()?, valid_for),
@@ -298,14 +298,9 @@ struct Initialized {
 
 fn init(config: &Config, parameters: Parameters, shards: u16, ledger: &Ledger) -> Result<(), Failure> {
     match shards {
-        2.. => ledger
-            .administer(|admin| admin.initialize_sharded(shards, parameters.into()))
-            .map_err(shards::failure),
-        // Nodes of every version have this route.
-        _ if parameters == Parameters::default() => Ok(ledger.administer(Admin::initialize)?),
-        _ => ledger
-            .administer(|admin| admin.initialize_with(parameters.into()))
-            .map_err(|error| Failure::of_route(error, "which supports only the default parameters")),
+        2.. => ledger.administer(|admin| admin.initialize_sharded(shards, parameters.into())),
+        _ if parameters == Parameters::default() => ledger.administer(Admin::initialize),
+        _ => ledger.administer(|admin| admin.initialize_with(parameters.into())),
     }?;
 
     let answer = Initialized { done: "initialized", parameters: parameters.into(), shards };

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::Serialize;
-use tensor_client::{ClientConfig, ClientError, Ledger, LedgerError, wire};
+use tensor_client::{ClientConfig, ClientError, Ledger, wire};
 use tensor_server::monitor::{
     FORKED_CHECK, QUORUM_MISSING, REMOVED_CHECK, SHARDS_WITHOUT_LEADER_CHECK, degrades_cluster,
 };
@@ -386,14 +386,14 @@ fn best_informed(endpoints: &[EndpointStatus]) -> Option<(&str, &wire::Status)> 
     members.max_by_key(|(_, status)| (is_led(status), status.term, status.applied))
 }
 
-/// `None` if the node has an older version, or has stopped responding.
+/// `None` if the node has stopped responding.
 async fn ask_view(config: &Config, endpoint: &str) -> (Option<wire::ClusterView>, Option<wire::Versions>) {
     let timeouts = ClientConfig { attempt_timeout: VIEW_TIMEOUT, deadline: VIEW_TIMEOUT };
     let Ok(client) = config.connect_with(&[endpoint.to_owned()], timeouts) else { return (None, None) };
     tokio::join!(client.cluster().map(Result::ok), client.versions().map(Result::ok))
 }
 
-/// A member of an older version reports to no other node, so it is asked directly.
+/// A member that reports to no other node, as while it starts, is asked directly.
 async fn member(
     config: &Config,
     view: wire::MemberView,

@@ -25,7 +25,6 @@ use tensor_client::answers;
 const TRAINING_ROUNDS: usize = 100;
 const NO_CODEBOOK: &str = "the chain has no codebook, so there is nothing to measure; install one with \
                            `tensorchain codebook train -k K --install`, or on a directory use --train K";
-const OLD_NODE: &str = "this node is too old to report a series";
 
 /// Arguments of `drift`.
 #[derive(Debug, Default, Args)]
@@ -143,7 +142,6 @@ fn on_cluster(ledger: &Ledger, scope: &Scope, points: usize) -> Result<Report, F
     let blocks = ledger.ask(|client| client.drift(scope.from, scope.to))?;
     let series = match ledger.ask(|client| client.drift_series(scope, points)) {
         Err(error) if error.refused() == Some(Refused::NoCodebook) => Err(NO_CODEBOOK),
-        Err(error) if error.is_old_node() => Err(OLD_NODE),
         series => Ok(series?),
     };
     Ok(Report::new(blocks, series))

@@ -89,8 +89,7 @@ pub(super) fn stored_vector(
     at: Option<u64>,
 ) -> Result<Option<Vec<f32>>, Failure> {
     match ledger.get_vector(key, at) {
-        // A node of release 0.1.0 serves every value as bytes.
-        Err(error) if error.refused() == Some(Refused::NotAVector) || error.is_old_node() => Ok(None),
+        Err(error) if error.refused() == Some(Refused::NotAVector) => Ok(None),
         found => Ok(found?),
     }
 }

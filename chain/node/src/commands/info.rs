@@ -18,9 +18,8 @@ struct Info {
     height: u64,
     tip_hash: String,
     state_root: String,
-    /// A node of an older version has none.
     #[serde(flatten)]
-    usage: Option<wire::Usage>,
+    usage: wire::Usage,
 }
 
 pub(super) fn run(config: &Config) -> Result<(), Failure> {
@@ -37,10 +36,7 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
             notice::info(&config.local(), "this is the tip of shard 0; `tensorchain shards` lists all");
         }
         let ledger = ledger.on_shard(config.client.shard.or(Some(0)));
-        let usage = match ledger.usage() {
-            Err(error) if error.is_old_node() => None,
-            usage => Some(usage?),
-        };
+        let usage = ledger.usage()?;
         Ok(Info { parameters, height, tip_hash, state_root, usage })
     })
 }
@@ -58,12 +54,8 @@ impl fmt::Display for Info {
         writeln!(f, "height                {}", self.height)?;
         writeln!(f, "tip hash              {}", self.tip_hash)?;
         writeln!(f, "state root            {}", self.state_root)?;
-        let Some(wire::Usage {
-            live_keys, live_bytes, history_bytes, horizon, first_height, pruning, ..
-        }) = self.usage
-        else {
-            return Ok(());
-        };
+        let wire::Usage { live_keys, live_bytes, history_bytes, horizon, first_height, pruning, .. } =
+            self.usage;
         writeln!(f, "live keys             {live_keys}")?;
         writeln!(f, "live bytes            {live_bytes}")?;
         writeln!(f, "history bytes         {history_bytes}")?;

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use tensor_client::wire::ShardMap;
+use tensor_client::wire::{Problem, ShardMap};
 use tensor_client::{Ledger, LedgerError};
 use tensor_tools::format::counted;
 use tensor_tools::progress::Progress;
@@ -40,23 +40,23 @@ pub(super) fn run(config: &Config, args: &ShardsArgs) -> Result<(), Failure> {
             ledger.ask(|client| client.route_vector(&vector))
         }
         (None, None) => {
-            let map = ledger.ask(|client| client.shards()).map_err(failure)?;
+            let map = ledger.ask(|client| client.shards())?;
             output::answer(config.output, &map)?;
             return degraded(map.shards.iter().filter(|shard| shard.leader.is_none()).count(), "no leader");
         }
     };
-    Ok(output::answer(config.output, &route.map_err(failure)?)?)
+    Ok(output::answer(config.output, &route?)?)
 }
 
 pub(super) fn list_transactions(config: &Config) -> Result<(), Failure> {
     let ledger = connect(config)?;
-    let pending = ledger.ask(|client| client.pending_transactions()).map_err(failure)?;
+    let pending = ledger.ask(|client| client.pending_transactions())?;
     output::answer(config.output, &pending)?;
     degraded(pending.unreachable.len(), "no response")
 }
 
 pub(super) fn rebalance(config: &Config, ledger: &Ledger, wait: Duration) -> Result<(), Failure> {
-    let mut map = ledger.administer(|admin| admin.rebalance()).map_err(failure)?;
+    let mut map = ledger.administer(|admin| admin.rebalance())?;
     let unsettled = |map: &ShardMap| map.shards.iter().filter(|shard| !shard.is_settled()).count() as u64;
     let (epoch, started) = (map.epoch, Instant::now());
     match unsettled(&map) {
@@ -99,7 +99,8 @@ pub(super) fn repair_keys(config: &Config, ledger: &Ledger, discard: bool) -> Re
 /// Whether the cluster has more than one shard.
 pub(super) fn is_sharded(ledger: &Ledger) -> Result<bool, LedgerError> {
     match ledger.either(|_| Ok(false), |client| async { Ok(client.shards().await?.shards.len() > 1) }) {
-        Err(error) if error.is_old_node() => Ok(false),
+        // A server that is no cluster node has one chain, and lacks the route.
+        Err(error) if error.problem() == Some(&Problem::NoSuchRoute) => Ok(false),
         is_sharded => is_sharded,
     }
 }
@@ -107,11 +108,6 @@ pub(super) fn is_sharded(ledger: &Ledger) -> Result<bool, LedgerError> {
 /// Whether the cluster has several shards and the first has a leader, so that replicas can move.
 pub(super) fn are_led(map: &ShardMap) -> bool {
     map.shards.len() > 1 && map.shards[0].leader.is_some()
-}
-
-/// Explains the response of a node that predates shards.
-pub(super) fn failure(error: LedgerError) -> Failure {
-    Failure::of_route(error, "which has no shards")
 }
 
 fn connect(config: &Config) -> Result<Ledger, Failure> {

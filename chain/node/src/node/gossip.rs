@@ -44,7 +44,7 @@ impl ReplicaHost {
         }
     }
 
-    /// Starts gossip. Call it before peers can connect: they take a node without its services for an older release.
+    /// Starts gossip. Call it before peers can connect, so that none of their requests is refused.
     pub(super) fn start(
         self: &Arc<Self>,
         identity: Arc<Identity>,

@@ -219,7 +219,7 @@ impl Node {
             }
         };
         crdt_files::await_filling(&data_dir, &gossip);
-        // Before peers connect: they take a node without these services for an older version.
+        // Before peers connect, so that none of their requests is refused.
         let forwarder = Forwarder::new(replica.clone());
         let sharding = match shards::start(forwarder.clone(), config, transactions).await {
             Ok(sharding) => sharding,

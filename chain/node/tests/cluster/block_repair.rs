@@ -268,40 +268,6 @@ fn every_shard_is_reread_and_repaired() {
 }
 
 #[test]
-#[ignore = "runs in the full checks"]
-#[expect(clippy::print_stderr, reason = "a skipped check says so")]
-fn a_released_member_takes_over_and_sends_its_copy_once_upgraded() {
-    let Some(program) = std::env::var_os("CLUSTER_RELEASED_PROGRAM") else {
-        return eprintln!("SKIPPED: CLUSTER_RELEASED_PROGRAM is not set; run .ci/full upgrade");
-    };
-    let mut cluster = filled(2, Setup { program: Some(program.into()), ..Setup::default() });
-    // A released node sends its damage, so the command has to find it.
-    let (log, dir) = (Log::of(&cluster.nodes[0].dir), tempfile::tempdir().unwrap());
-    let file = dir.path().join("backup");
-    fs::write(&file, "the earlier backup").unwrap();
-    log.flip_block(2);
-    let saved =
-        tensorchain(&["snapshot", "save", "--endpoint", &cluster.endpoint(0)]).arg(&file).output().unwrap();
-    assert_eq!(saved.status.code(), Some(5), "{saved:?}");
-    assert_eq!(fs::read(&file).unwrap(), b"the earlier backup");
-    log.write(0, &log.sound);
-
-    cluster.use_this_build();
-    cluster.terminate(0);
-    cluster.start(0);
-    await_that("the upgraded node leads", || {
-        cluster.try_run(&["cluster", "transfer", &cluster.nodes[0].id]).is_ok() && cluster.leader() == 0
-    });
-    let log = Log::of(&cluster.nodes[0].dir);
-    log.flip_block(2);
-    await_critical(&cluster, 0);
-    await_that("the released node leads", || cluster.leader_now() == Some(1));
-    cluster.terminate(1);
-    cluster.start(1);
-    await_repair(&cluster, 0, &log);
-}
-
-#[test]
 fn a_backup_of_another_chain_is_not_replaced() {
     let clusters =
         ["1", "2"].map(|shards| Cluster::initialized_with(&["--shards", shards], 1, Setup::default()));

@@ -53,7 +53,7 @@ class Change(NamedTuple):
     """An operation on a key. `value` is None for "delete" and for "embed", which writes a vector."""
 
     height: int
-    time: datetime | None
+    time: datetime
     operation: str
     value: bytes | None
 
@@ -255,7 +255,7 @@ class Ledger:
         """Returns every operation on `key`, oldest first."""
         epoch = datetime.fromtimestamp(0, timezone.utc)
         return [
-            Change(height, None if ms is None else epoch + timedelta(milliseconds=ms), operation, value)
+            Change(height, epoch + timedelta(milliseconds=ms), operation, value)
             for height, ms, operation, value in self._store.history(as_key(key))
         ]
 

@@ -18,7 +18,6 @@ from llama_index.core.vector_stores.utils import metadata_dict_to_node, node_to_
 
 from ._documents import IDS, parts
 from ._frameworks import Metric, Place, Target, similarity
-from ._inputs import warn
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -97,7 +96,7 @@ class TensorChainVectorStore(BasePydanticVectorStore):
     ) -> None:
         if node_ids is not None or filters is not None and filters.filters:
             self._target.delete(
-                lambda found: [found.delete(filter=part) for part in _selections(found, None, node_ids, filters)]
+                lambda found: [found.delete(filter=part) for part in _selections(node_ids, filters)]
             )
 
     def clear(self) -> None:
@@ -105,7 +104,7 @@ class TensorChainVectorStore(BasePydanticVectorStore):
 
     def get_nodes(self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None) -> list[BaseNode]:
         def read(collection: Collection, at: When | None) -> list[BaseNode]:
-            selections = _selections(collection, at, node_ids, filters)
+            selections = _selections(node_ids, filters)
             at = collection.state() if at is None and len(selections) > 1 else at
             return [_node(found) for part in selections for found in collection.list(part, at=at, with_vectors=True)]
 
@@ -118,7 +117,7 @@ class TensorChainVectorStore(BasePydanticVectorStore):
 
         def search(collection: Collection, at: When | None) -> list[tuple[float, Document]]:
             # A retriever sends an empty list for no restriction.
-            selections = _selections(collection, at, query.node_ids or None, query.filters)
+            selections = _selections(query.node_ids or None, query.filters)
             selections = _restricted(selections, "ref_doc_id", query.doc_ids or None)
             at = collection.state() if at is None and len(selections) > 1 else at
             nearest = {
@@ -154,20 +153,9 @@ class TensorChainVectorStore(BasePydanticVectorStore):
         return await asyncio.to_thread(self.query, query, **kwargs)
 
 
-def _selections(
-    collection: Collection, at: When | None, ids: list[str] | None, filters: MetadataFilters | None
-) -> list[dict[str, Any]]:
+def _selections(ids: list[str] | None, filters: MetadataFilters | None) -> list[dict[str, Any]]:
     """Filters that together select these nodes, in the order of their ids."""
-    selection, legacy = ({}, {}) if filters is None else (_filter(filters, False), _filter(filters, True))
-    if selection != legacy:
-        nothing: dict[str, Any] = {"$id": {"$in": []}}
-        try:
-            collection.count(nothing | {"field": {"$empty": True}}, at=at)
-        except ValueError:
-            collection.count(nothing, at=at)  # raises if the operator was not the cause
-            warn("on a node before 0.1.3, `contains` on a string means equality, and `is_empty` passes objects")
-            selection = legacy
-    return _restricted([selection], "$id", ids)
+    return _restricted([{} if filters is None else _filter(filters)], "$id", ids)
 
 
 def _restricted(selections: list[dict[str, Any]], field: str, values: list[str] | None) -> list[dict[str, Any]]:
@@ -177,28 +165,22 @@ def _restricted(selections: list[dict[str, Any]], field: str, values: list[str] 
     return [selection | {field: {"$in": part}} for part in parts(sorted(set(values)), IDS) for selection in selections]
 
 
-def _filter(filters: MetadataFilters, for_old_node: bool) -> dict[str, Any]:
+def _filter(filters: MetadataFilters) -> dict[str, Any]:
     inner = [
-        _filter(part, for_old_node)
-        if isinstance(part, MetadataFilters)
-        else _condition(part.key, part.operator.value, part.value, for_old_node)
+        _filter(part) if isinstance(part, MetadataFilters) else _condition(part.key, part.operator.value, part.value)
         for part in filters.filters
     ]
     condition = "and" if filters.condition is None or not inner else filters.condition.value
     return {"$not": {"$or": inner}} if condition == "not" else {f"${condition}": inner}
 
 
-def _condition(key: str, operator: str, value: Any, for_old_node: bool) -> dict[str, Any]:
+def _condition(key: str, operator: str, value: Any) -> dict[str, Any]:
     if key.startswith("$"):
         raise ValueError(f"a filter cannot name the field {key!r}")
     if operator == "all":
         return {"$and": [{key: {"$eq": item}} for item in value]}
     if operator == "is_empty":
-        # Every scalar but null and "" is in one of these.
-        filled = [{"$gt": ""}, {"$gte": 0}, {"$lt": 0}, {"$in": [True, False]}]
-        return {key: {"$not": {"$or": filled}} if for_old_node else {"$empty": True}}
-    if operator == "contains" and for_old_node:
-        return {key: {"$eq": value}}
+        return {key: {"$empty": True}}
     if operator not in OPERATORS:
         raise ValueError(f"the filter operator {operator} is not supported")
     return {key: {OPERATORS[operator]: value}}

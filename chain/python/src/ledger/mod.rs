@@ -31,7 +31,7 @@ type NearKey = (String, f64, u64, Option<u16>);
 /// Keys, score, height, position and shard.
 type NearTransaction = (Vec<String>, f64, u64, u32, Option<u16>);
 /// Height, timestamp in milliseconds, operation and value.
-type Change = (u64, Option<u64>, String, Option<Vec<u8>>);
+type Change = (u64, u64, String, Option<Vec<u8>>);
 
 pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<Store>()?;
@@ -273,7 +273,7 @@ impl Store {
                 explanation.map_or_else(|| exception(error), ConflictError::new_err)
             })
         })?;
-        Ok((done.height(), done.commit.receipt.hash, done.shard))
+        Ok((done.height, done.hash, done.shard))
     }
 
     /// Writes one block of a longer load, exactly once.
@@ -281,7 +281,7 @@ impl Store {
         let embed = |(key, vector)| WriteOperation::Embed { key, vector: Vector::base64(&copy(&vector)) };
         let operations = rows.into_iter().map(embed).collect();
         let done = self.call(py, |ledger| ledger.commit_once(operations))?;
-        Ok((done.height(), done.commit.receipt.hash, done.shard))
+        Ok((done.height, done.hash, done.shard))
     }
 
     fn nearest(

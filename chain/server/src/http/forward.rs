@@ -86,12 +86,10 @@ async fn call_or_forward(
             return local;
         }
         let status = service.upstream.status();
-        if let Some(leader) = status.leader.as_ref().filter(|_| !status.leads()) {
-            match send(service, forwarder, leader, &forwarded).await {
-                Delivery::Done(response) => return response,
-                Delivery::Unsupported => return local,
-                Delivery::NotDone => {}
-            }
+        if let Some(leader) = status.leader.as_ref().filter(|_| !status.leads())
+            && let Some(response) = send(service, forwarder, leader, &forwarded).await
+        {
+            return response;
         }
         if !forwarder.wait_for_leader(began).await {
             return Refusal::from(Problem::NoLeader).into_response();
@@ -99,25 +97,22 @@ async fn call_or_forward(
     }
 }
 
-enum Delivery {
-    /// The response for the client. It may say that the outcome is unknown.
-    Done(Response),
-    /// The leader has an older version: the client must be redirected.
-    Unsupported,
-    /// The leader certainly did nothing.
-    NotDone,
-}
-
-async fn send(service: &Service, forwarder: &Forwarder, leader: &Peer, request: &PeerRequest) -> Delivery {
-    // Without the probe, a refusal could come from an older leader or from one that failed halfway.
-    match peers::ask(forwarder, leader, &PeerRequest::Probe, PROBE_TIMEOUT).await {
-        Ok(PeerResponse::Ready) => {}
-        Err(PeerError::Link(LinkError::Refused { .. })) => return Delivery::Unsupported,
-        _ => return Delivery::NotDone,
-    }
+/// Returns the response for the client, which may say that the outcome is unknown. `None` if the leader certainly did
+/// nothing.
+async fn send(
+    service: &Service,
+    forwarder: &Forwarder,
+    leader: &Peer,
+    request: &PeerRequest,
+) -> Option<Response> {
+    // Without the probe, a refusal could come from a leader that is starting or from one that failed halfway.
+    let Ok(PeerResponse::Ready) = peers::ask(forwarder, leader, &PeerRequest::Probe, PROBE_TIMEOUT).await
+    else {
+        return None;
+    };
     let response = match peers::ask(forwarder, leader, request, TIMEOUT).await {
         Ok(PeerResponse::Unavailable) | Err(PeerError::Link(LinkError::Unreachable { .. })) => {
-            return Delivery::NotDone;
+            return None;
         }
         Ok(PeerResponse::Http(response)) => response.decode(),
         _ => None,
@@ -128,7 +123,7 @@ async fn send(service: &Service, forwarder: &Forwarder, leader: &Peer, request: 
         // So that the client's next request to this node sees the change. It has been made in any case.
         let _ = timeout(CATCH_UP_TIMEOUT, service.upstream.read_barrier()).await;
     }
-    Delivery::Done(response)
+    Some(response)
 }
 
 pub(super) fn pairs(headers: &HeaderMap) -> Vec<(String, String)> {

@@ -48,8 +48,8 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// Redirects the client to a leader that does not accept forwarded requests. 307 keeps method and body, so that
-/// `curl --location` works. Without an address that a header can hold, the status stays 421.
+/// Redirects a request that needs the leader and is not forwarded, such as the list of tickets. 307 keeps method and
+/// body, so that `curl --location` works. Without an address that a header can hold, the status stays 421.
 pub(super) fn redirect(mut response: Response, scheme: &str, target: &str) -> Response {
     let Some(LeaderAddress(address)) = response.extensions_mut().remove() else { return response };
     if let Ok(location) = HeaderValue::try_from(format!("{scheme}://{address}{target}")) {

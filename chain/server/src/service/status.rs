@@ -106,7 +106,7 @@ async fn ask(service: &Service, me: NodeId, Member { peer, voter }: &Member) -> 
         match peers::ask(forwarder, peer, &PeerRequest::Status, MEMBER_TIMEOUT).await {
             Ok(PeerResponse::Status(status)) => view.status = Some(*status),
             Ok(_) => view.error = Some("the node is stopping".to_owned()),
-            // An older version.
+            // It is starting, or has stopped.
             Err(PeerError::Link(LinkError::Refused { .. })) => {}
             Err(PeerError::Link(LinkError::Unreachable { reason, .. } | LinkError::Lost { reason, .. })) => {
                 view.error = Some(format!("node {:.12} cannot reach it: {reason}", me.to_string()));

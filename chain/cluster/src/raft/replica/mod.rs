@@ -364,7 +364,7 @@ impl Replica {
         }
         let chain = Arc::clone(&self.inner.chain);
         let closed = blocking(move || chain.close()).await.unwrap_or(Ok(()));
-        // Last: a peer takes a node without its services for an older version.
+        // Last, so that peers get an answer for as long as the replica runs.
         self.inner.services.clear();
         closed
     }

@@ -18,7 +18,8 @@ use tensor_chain::verdict::Refusal;
 use tensor_chain::{Changeset, Height, Identity, Operation, TensorStore};
 
 use crate::common::{config, put};
-use crate::replicated::at;
+use crate::replicated::{at, outcomes};
+use crate::verdicts::refusal_of;
 
 /// One of two shards, with the index of its last log entry.
 struct Shard {
@@ -84,7 +85,7 @@ impl Shard {
 
     fn write_in(&self, session: Option<SessionRequest>, changeset: Changeset) -> WriteOutcome {
         let batch = self.node.propose(vec![Write { changeset, session }], 0).unwrap().unwrap();
-        crate::replicated::outcomes(&self.node, self.next().index, &ReplicatedEntry::Batch(batch)).remove(0)
+        outcomes(&self.node, self.next().index, &ReplicatedEntry::Batch(batch)).remove(0)
     }
 
     fn write(&self, changeset: Changeset) -> Option<Refusal> {

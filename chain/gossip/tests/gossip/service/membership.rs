@@ -76,15 +76,14 @@ impl PeerService for Refusing {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_of_an_older_release_is_healthy_and_catches_up_once_upgraded() {
+async fn a_member_that_refuses_gossip_fails_and_catches_up_once_it_serves() {
     let mut cluster = Cluster::stopped(3);
     let launch = |cluster: &Cluster, n| cluster.launch(n, cluster.config(n), Store::in_memory(n as u64));
     cluster.network.attach(cluster.id(2), Arc::new(Refusing));
     cluster.nodes = vec![launch(&cluster, 0), launch(&cluster, 1)];
     cluster.add(0, "n", 1).await;
     sleep(Duration::from_secs(20)).await;
-    assert_eq!(last_seen_by(&cluster, 0), State::Healthy);
-    assert_eq!(cluster.nodes[0].statistics().members.failures, 0);
+    assert_eq!(last_seen_by(&cluster, 0), State::Failed);
     for refused in
         [cluster.nodes[1].checkpoint().await.map(drop), cluster.nodes[1].drain(cluster.id(2)).await]
     {

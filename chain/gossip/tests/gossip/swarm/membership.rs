@@ -184,28 +184,6 @@ fn a_move_is_relayed_until_the_roster_agrees() {
 }
 
 #[test]
-fn a_node_of_an_older_release_is_failed_only_while_it_is_down() {
-    on_each_seed(3, |swarm| {
-        swarm.nodes[2].mode = Mode::Refusing;
-        swarm.run(30.0);
-        assert_eq!(swarm.history(0, 2), []);
-        assert!(!swarm.member(0, 2).gossips);
-        swarm.nodes[2].mode = Mode::Stopped;
-        swarm.run(12.0);
-        swarm.nodes[2].mode = Mode::Refusing;
-        swarm.run(3.0);
-        assert_eq!(swarm.history(0, 2), [Suspect, Failed, Healthy]);
-
-        swarm.restart(2);
-        swarm.run(10.0);
-        assert!(swarm.member(0, 2).gossips);
-        swarm.nodes[2].mode = Mode::Stopped;
-        swarm.run(12.0);
-        assert_eq!(swarm.history(0, 2)[3..], [Suspect, Failed]);
-    });
-}
-
-#[test]
 fn a_removed_member_is_forgotten_and_can_be_added_again() {
     on_each_seed(4, |swarm| {
         let removed = swarm.roster.pop().unwrap();

@@ -15,8 +15,6 @@ pub enum Mode {
     Running,
     /// Runs no timers and loses its packets.
     Stopped,
-    /// Refuses packets, as a release without gossip does.
-    Refusing,
 }
 
 pub struct Node {
@@ -33,7 +31,6 @@ pub struct Node {
 enum Action {
     Tick,
     Deliver { from: usize, packet: Vec<u8> },
-    Refusal { by: usize },
 }
 
 pub struct Swarm {
@@ -133,13 +130,6 @@ impl Swarm {
                 (Mode::Running, Action::Deliver { from, packet }) => {
                     let from = self.id(from);
                     self.with(index, |membership, now| membership.receive(now, from, &packet));
-                }
-                (Mode::Running, Action::Refusal { by }) => {
-                    let by = self.id(by);
-                    self.with(index, |membership, now| membership.refused(now, by));
-                }
-                (Mode::Refusing, Action::Deliver { from, .. }) => {
-                    self.transmit(index, from, Action::Refusal { by: index });
                 }
                 _ => {}
             }

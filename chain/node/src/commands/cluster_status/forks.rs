@@ -1,7 +1,7 @@
 //! Finds forks in what the members report.
 //!
 //! The nodes also compare their chains themselves, in every shard and under load. This comparison needs no link between
-//! them, and covers members of earlier releases.
+//! them.
 
 use std::fmt;
 

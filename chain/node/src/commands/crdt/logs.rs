@@ -10,7 +10,7 @@ use tensor_tools::format::{counted, grouped};
 use tensor_tools::{notice, output};
 
 use super::reads::log_line;
-use super::{recent_failure, writes};
+use super::writes;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -29,7 +29,7 @@ pub(super) fn show(
         let page = ledger.ask(|client| client.crdt_log(key, after, Some(left.min(PAGE))));
         let missing =
             || Failure::new(Exit::Unexpected, format!("{key:?} has no log in this node's CRDT store"));
-        page.map_err(recent_failure)?.ok_or_else(missing)
+        page?.ok_or_else(missing)
     };
     let mut log = page(after, limit)?;
     while log.next.is_some() && log.entries.len() < limit {
@@ -51,6 +51,6 @@ pub(super) fn show(
 }
 
 pub(super) fn trim(config: &Config, ledger: &Ledger, key: &str, trim: &CrdtTrim) -> Result<(), Failure> {
-    let receipt = ledger.ask(|client| client.crdt_trim(key, trim)).map_err(recent_failure)?;
+    let receipt = ledger.ask(|client| client.crdt_trim(key, trim))?;
     writes::confirm(config, &receipt, if receipt.applied { "trimmed" } else { "nothing to trim" })
 }

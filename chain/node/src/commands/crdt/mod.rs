@@ -9,7 +9,6 @@ mod writes;
 use std::num::NonZeroUsize;
 
 use clap::Subcommand;
-use tensor_client::LedgerError;
 use tensor_client::wire::{CrdtTrim, CrdtWrite};
 use tensor_gossip::crdt::{CrdtError, check_key};
 
@@ -183,13 +182,4 @@ pub(super) fn run(config: &Config, action: CrdtAction) -> Result<(), Failure> {
 /// An empty key would leave a path that no route has.
 fn parse_key(text: &str) -> Result<String, CrdtError> {
     check_key(text).map(|()| text.to_owned())
-}
-
-/// The failure of a request to one of gossip's routes, which older nodes do not have.
-pub(super) fn failure(error: LedgerError) -> Failure {
-    Failure::of_route(error, "without gossip")
-}
-
-fn recent_failure(error: LedgerError) -> Failure {
-    Failure::of_route(error, "that cannot page, trim or watch its CRDT store")
 }

@@ -13,7 +13,7 @@ use tensor_kernels::Metric;
 use tensor_tools::{notice, output};
 
 use super::writes::{self, RetryArgs};
-use super::{failure, parse_key, reads};
+use super::{parse_key, reads};
 use crate::commands::vector_input;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -105,7 +105,7 @@ pub(super) fn write(config: &Config, ledger: &Ledger, args: PatternArgs) -> Resu
 }
 
 fn read(ledger: &Ledger, key: &str) -> Result<Option<Pattern>, Failure> {
-    match ledger.ask(|client| client.crdt_get_as(key, "pattern")).map_err(failure)? {
+    match ledger.ask(|client| client.crdt_get_as(key, "pattern"))? {
         Some(CrdtValue::Pattern(pattern)) => Ok(Some(pattern)),
         _ => Ok(None),
     }
@@ -125,7 +125,7 @@ pub(super) fn nearest(config: &Config, ledger: &Ledger, args: CrdtNearestArgs) -
     };
     let mut query = PatternQuery::new(&vector, args.k);
     query.metric = args.metric.into();
-    let nearest = ledger.ask(|client| client.crdt_nearest(&query)).map_err(failure)?;
+    let nearest = ledger.ask(|client| client.crdt_nearest(&query))?;
     if nearest.results.is_empty() {
         notice::info(&config.local(), "this node has no patterns; write one with `crdt pattern`");
     }
@@ -140,7 +140,7 @@ pub(super) fn duplicates(
     threshold: Option<f32>,
     limit: Option<usize>,
 ) -> Result<(), Failure> {
-    let found = ledger.ask(|client| client.crdt_duplicates(threshold, limit)).map_err(failure)?;
+    let found = ledger.ask(|client| client.crdt_duplicates(threshold, limit))?;
     if found.truncated {
         notice::warning(&config.local(), "there are more pairs; raise --limit or --threshold");
     } else if found.pairs.is_empty() {
@@ -155,8 +155,7 @@ pub(super) fn duplicates(
 pub(super) fn conflicts(config: &Config, ledger: &Ledger, args: CrdtConflictsArgs) -> Result<(), Failure> {
     if let Some(key) = args.resolve {
         existing(ledger, &key)?;
-        let receipt =
-            ledger.ask(|client| client.crdt_resolve(&key, args.keep.as_deref())).map_err(failure)?;
+        let receipt = ledger.ask(|client| client.crdt_resolve(&key, args.keep.as_deref()))?;
         return writes::confirm(config, &receipt, "resolved");
     }
     let prefix = args.prefix.unwrap_or_default();

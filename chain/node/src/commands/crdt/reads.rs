@@ -10,7 +10,6 @@ use tensor_client::wire::{CrdtKey, CrdtKeys, CrdtValue, Pattern};
 use tensor_client::{Ledger, LedgerError};
 use tensor_tools::{notice, output};
 
-use super::{failure, recent_failure};
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
 
@@ -22,7 +21,7 @@ pub(super) fn get(config: &Config, ledger: &Ledger, key: &str, kind: Option<&str
         None => ledger.ask(|client| client.crdt_get(key)),
         Some(kind) => ledger.ask(|client| client.crdt_get_as(key, kind)),
     };
-    let Some(value) = value.map_err(failure)? else {
+    let Some(value) = value? else {
         let message = format!("{key:?} has no {} in this node's CRDT store", kind.unwrap_or("value"));
         return Err(Failure::new(Exit::Unexpected, message));
     };
@@ -77,8 +76,7 @@ pub(super) fn watch(
     prefix: &str,
     count: Option<u64>,
 ) -> Result<(), Failure> {
-    let changes =
-        |after: Option<&str>| ledger.ask(|client| client.crdt_changes(prefix, after)).map_err(recent_failure);
+    let changes = |after: Option<&str>| ledger.ask(|client| client.crdt_changes(prefix, after));
     let (mut next, mut left) = (changes(None)?.next, count.unwrap_or(u64::MAX));
     notice::info(&config.local(), "watching the CRDT store");
     while left > 0 {
@@ -111,9 +109,9 @@ pub(super) fn watch(
 pub(super) fn all_pages(
     page_after: impl Fn(Option<&str>) -> Result<CrdtKeys, LedgerError>,
 ) -> Result<CrdtKeys, Failure> {
-    let mut all = page_after(None).map_err(failure)?;
+    let mut all = page_after(None)?;
     while let Some(after) = all.next.take() {
-        let page = page_after(Some(&after)).map_err(failure)?;
+        let page = page_after(Some(&after))?;
         all.keys.extend(page.keys);
         all.next = page.next;
     }

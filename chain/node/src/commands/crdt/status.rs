@@ -7,13 +7,12 @@ use tensor_client::wire::{CrdtStatus, Healing};
 use tensor_tools::format::{counted, grouped};
 use tensor_tools::output;
 
-use super::failure;
 use crate::commands::source;
 use crate::config::Config;
 use crate::exit::Failure;
 
 pub(super) fn status(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
-    let status = ledger.ask(|client| client.crdt_status()).map_err(failure)?;
+    let status = ledger.ask(|client| client.crdt_status())?;
     Ok(output::answer_as(config.output, &status, &describe(&status))?)
 }
 
@@ -47,8 +46,7 @@ fn healing(Healing { peer, phase, duration_ms, entries_sent, entries_received, b
 }
 
 pub(super) fn checkpoint(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
-    let checkpoint =
-        source::admin(config, ledger)?.administer(|admin| admin.crdt_checkpoint()).map_err(failure)?;
+    let checkpoint = source::admin(config, ledger)?.administer(|admin| admin.crdt_checkpoint())?;
     let text =
         format!("checkpoint {} with root {}\n{}", checkpoint.epoch, checkpoint.root, checkpoint.receipt);
     Ok(output::answer_as(config.output, &checkpoint, &text)?)

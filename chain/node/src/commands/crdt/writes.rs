@@ -7,7 +7,7 @@ use tensor_client::wire::{CrdtReceipt, CrdtWrite};
 use tensor_client::{Ledger, LedgerErrorKind};
 use tensor_tools::{notice, output};
 
-use super::{failure, parse_key};
+use super::parse_key;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -56,8 +56,7 @@ pub(super) fn write(
     retry: RetryArgs,
 ) -> Result<(), Failure> {
     let written = send(ledger, key, write, retry)?;
-    let line =
-        confirmation(&written.receipt, if written.receipt.applied { "written" } else { "already written" });
+    let line = confirmation(&written, if written.applied { "written" } else { "already written" });
     // Scripts compare the whole line, so the id is not part of it.
     if let Some(id) = &written.id {
         notice::info(&config.local(), format_args!("the entry's id is {id}"));
@@ -80,7 +79,7 @@ pub(super) fn send(
                 "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
             ),
         ),
-        _ => failure(error),
+        _ => error.into(),
     })
 }
 
@@ -92,7 +91,7 @@ fn random_id() -> Result<String, Failure> {
 }
 
 pub(super) fn delete(config: &Config, ledger: &Ledger, key: &str) -> Result<(), Failure> {
-    let receipt = ledger.ask(|client| client.crdt_delete(key)).map_err(failure)?;
+    let receipt = ledger.ask(|client| client.crdt_delete(key))?;
     confirm(config, &receipt, if receipt.applied { "deleted" } else { "nothing to delete" })
 }
 

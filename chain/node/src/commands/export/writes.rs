@@ -88,10 +88,8 @@ impl Writes<'_> {
 
     /// The horizon, and the first height that the node has. That is higher while it is fetching older blocks.
     pub(super) fn first_heights(&self) -> Result<(u64, u64), Failure> {
-        match self.ledger.usage() {
-            Err(error) if error.is_old_node() => Ok((0, 0)),
-            usage => Ok(usage.map(|usage| (usage.horizon, usage.first_height))?),
-        }
+        let usage = self.ledger.usage()?;
+        Ok((usage.horizon, usage.first_height))
     }
 
     pub(super) fn keys_at(&self, height: u64) -> Result<Vec<String>, Failure> {

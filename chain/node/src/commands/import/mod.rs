@@ -166,11 +166,7 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let marker = marker_of(&table);
     let start = marker.read(&ledger, args.again)?;
 
-    let rules = match ledger.contract() {
-        // Clusters of release 0.1.0 have no contracts.
-        Err(error) if error.is_old_node() => Ok(Vec::new()),
-        contract => contract.map(|contract| contract.rules).map_err(Failure::from),
-    };
+    let rules = ledger.contract().map(|contract| contract.rules).map_err(Failure::from);
     if let Err(failure) = rules.and_then(|rules| table.check_rules(&rules, start.row)) {
         ledger.close()?;
         return Err(failure);

@@ -1,6 +1,6 @@
 //! Opens the ledger that an import writes to, and finds the shards of its rows.
 
-use tensor_chain::{DEFAULT_EMBEDDING_DIM, MAX_IMPORT_TAG_BYTES, Parameters};
+use tensor_chain::{MAX_IMPORT_TAG_BYTES, Parameters};
 use tensor_client::wire::{NewCollection, Refused};
 use tensor_client::{Ledger, State};
 use tensor_kernels::Metric;
@@ -53,11 +53,7 @@ pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(
         (is_new, other) = (created, "a chain in another --data-dir with `tensorchain init`");
         Ok(chain)
     })?;
-    let dim = match ledger.parameters() {
-        // Clusters of release 0.1.0 cannot have another dimension.
-        Err(error) if error.is_old_node() => DEFAULT_EMBEDDING_DIM.get(),
-        parameters => parameters?.dim,
-    };
+    let dim = ledger.parameters()?.dim;
     if let Err(failure) = if table.has_documents() { Ok(()) } else { table.check_dim(dim, other) } {
         ledger.close()?;
         return Err(failure);

@@ -138,12 +138,7 @@ impl Source {
             }
         });
         let downloaded = downloaded.map_err(|error| match error.problem() {
-            // An earlier release takes the request for a partial snapshot as invalid.
-            Some(Problem::AdminRefused { .. } | Problem::InvalidRequest { .. })
-                if error.refused().is_none() =>
-            {
-                Failed::AtNode(error.into())
-            }
+            Some(Problem::AdminRefused { .. }) => Failed::AtNode(error.into()),
             _ => Failed::Final(error.into()),
         });
         downloaded?.map_err(|error| match error {

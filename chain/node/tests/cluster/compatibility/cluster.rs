@@ -10,16 +10,16 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tensor_chain::{ChainConfig, NodeId};
-use tensor_client::ClientConfig;
 use tensor_client::blocking::Node as Client;
 use tensor_client::text::hex;
+use tensor_client::{ClientConfig, Credentials};
 use tensor_cluster::api::Peer;
 use tensor_cluster::memory_link::MemoryNetwork;
-use tensor_cluster::{Replica, ReplicaConfig};
+use tensor_cluster::{NODE_VERSION, Replica, ReplicaConfig};
 use tensor_tests::ports::reserve_address;
 
 use super::{Fixture, assert_includes, sorted_keys, text};
-use crate::process::await_within;
+use crate::process::{TOKEN, await_within};
 
 pub(super) const DIRS: [&str; 3] = ["n1", "n2", "n3"];
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,7 +51,10 @@ impl Addresses {
 
     fn client(&self) -> Client {
         let config = ClientConfig { deadline: TIMEOUT, ..ClientConfig::default() };
-        Client::new([format!("http://{}", self.http)], config).unwrap()
+        let credentials = Credentials::default().with_token(TOKEN.to_owned());
+        let client =
+            tensor_client::Client::with_credentials([format!("http://{}", self.http)], config, credentials);
+        Client::from_client(client.unwrap()).unwrap()
     }
 }
 
@@ -249,6 +252,37 @@ fn a_released_cluster_restarts_and_accepts_writes() {
     let stderr = std::io::read_to_string(node.0.stderr.take().unwrap()).unwrap();
     assert_eq!(status.code(), Some(20), "{stderr}");
     assert!(stderr.contains("n1/raft/FORMAT: format version 2 is newer than version 1"), "{stderr}");
+}
+
+/// These releases take part in no rolling upgrade.
+#[test]
+#[ignore = "slow tier"]
+fn a_stopped_cluster_from_before_0_1_3_restarts_at_the_current_version() {
+    for (release, name) in [("bc88793", "cluster"), ("861618f", "stored"), ("3cb09fd", "stored")] {
+        let fixture = Fixture::unpack_of(release, name);
+        let addresses = DIRS.map(|_| Addresses::reserve());
+        move_to_addresses(&fixture, &DIRS, &addresses);
+        let start = |(dir, addresses): (&&str, _)| Process::start(&fixture, dir, addresses);
+        let nodes: Vec<_> = DIRS.iter().zip(&addresses).map(start).collect();
+
+        let clients = addresses.each_ref().map(Addresses::client);
+        for node in &clients {
+            let version = || node.wait(node.client().versions()).unwrap().cluster_version;
+            await_within(TIMEOUT, "the cluster version rises", || version() == NODE_VERSION);
+        }
+
+        let session = clients[0].wait(clients[0].client().session()).unwrap();
+        clients[0].wait(session.put("after the upgrade", release)).unwrap();
+        for node in &clients {
+            let found = node.wait(node.client().get("after the upgrade")).unwrap();
+            assert_eq!(found.value.as_deref(), Some(release.as_bytes()));
+        }
+
+        nodes.into_iter().for_each(Process::stop);
+        for dir in DIRS {
+            fixture.run(&["verify", "--full", dir]);
+        }
+    }
 }
 
 /// Restores `cluster.snapshot` into the directory `restored`.

@@ -41,7 +41,6 @@ pub(super) async fn parameters(
 }
 
 /// Like `/v1/admin/initialize`, with chosen parameters. Responds once the genesis block exists.
-// A route of its own, because older nodes ignore the body of the other one and would fix the defaults for good.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/admin/genesis", request_body = wire::Parameters,
     responses((status = 204, description = "Done"))))]
 pub(super) async fn genesis(

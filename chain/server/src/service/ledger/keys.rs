@@ -102,7 +102,7 @@ pub(crate) struct KeyRange {
     pub(crate) after: Option<String>,
     /// At most [`MAX_PAGE`] are returned.
     pub(crate) limit: usize,
-    /// Whether documents may be left out. A node of an earlier release lists them anyway.
+    /// Whether documents may be left out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) skips_documents: bool,
 }
