@@ -42,7 +42,7 @@ pub fn exactly_once(chain: &TensorChain, operations: &[Operation]) -> Result<(),
 pub fn acknowledged_stays(chain: &TensorChain, operations: &[Operation]) -> Result<(), String> {
     let mut hashes = BTreeMap::<Height, Option<BlockHash>>::new();
     for operation in operations {
-        let Outcome::Committed(committed) = operation.outcome else { continue };
+        let Outcome::Committed(committed) = &operation.outcome else { continue };
         let hash = match hashes.get(&committed.height) {
             Some(hash) => *hash,
             None => {

@@ -3,7 +3,6 @@
 //! The serving node sends each voter only a number of blocks. The voter computes the head of that size from its own
 //! chain, which holds committed blocks alone, and signs it. Nothing is written to the Raft log.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,7 +98,7 @@ impl Auditor {
         }
     }
 
-    async fn keep_up(&self) -> Infallible {
+    async fn keep_up(&self) -> ! {
         let (mut size, mut is_failing) = (0, false);
         loop {
             let chain = self.replica.chain();

@@ -108,6 +108,8 @@ fn rules_to_check(chain: &TensorChain, query: &wire::ContractQuery) -> Result<Ve
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::{Value, json};
     use tensor_chain::{Operation, TensorStore};
 
@@ -150,7 +152,7 @@ mod tests {
 
         chain.commit_changeset(remove_rule(&chain, "short").unwrap()).unwrap();
         assert_eq!(contract(&chain).unwrap().to_string(), "no rules (epoch 2)");
-        assert!(matches!(remove_rule(&chain, "short"), Err(QueryError::NoSuchRule(_))));
+        assert_matches!(remove_rule(&chain, "short"), Err(QueryError::NoSuchRule(_)));
     }
 
     #[test]

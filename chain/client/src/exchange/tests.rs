@@ -1,5 +1,7 @@
 //! Tests of the choice of the next node and of when a request ends.
 
+use std::assert_matches;
+
 use super::*;
 
 fn said(problem: Problem) -> AttemptError {
@@ -31,7 +33,7 @@ fn who_only_looks_asks_each_node_once() {
         runtime.block_on(tried.failed(asked.clone(), broken(&asked, String::new()))).unwrap();
     }
     assert!(tried.next().is_none());
-    assert!(matches!(tried.give_up(), ClientError::Unavailable { .. }));
+    assert_matches!(tried.give_up(), ClientError::Unavailable { .. });
 
     // The leader that was named last is one more than those in the list.
     let mut tried = Attempts::new(&exchange, &request, "http://leader:1".parse().unwrap());
@@ -72,7 +74,7 @@ fn where_one_node_cannot_read_its_data_the_others_are_asked() {
     assert_eq!(tried.next().unwrap().0, endpoints[1]);
     assert_eq!(exchange.preferred(), endpoints[1]);
     let error = runtime.block_on(tried.failed(endpoints[1].clone(), broken())).unwrap_err();
-    assert!(matches!(error, ClientError::Refused { problem: Problem::NodeFailed { .. }, .. }));
+    assert_matches!(error, ClientError::Refused { problem: Problem::NodeFailed { .. }, .. });
 }
 
 #[test]

@@ -247,6 +247,7 @@ pub(super) fn describe(files: SnapshotFiles) -> io::Result<ChainSnapshot> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::path::Path;
     use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -292,9 +293,8 @@ mod tests {
         let machine = machine(dir.path(), &failure);
         let full = io::Error::from(io::ErrorKind::StorageFull);
         Builder { machine, draft: Mutex::new(Some(Err(full))) }.build_snapshot().await.unwrap_err();
-        assert!(matches!(
+        assert_matches!(
             failure.get(),
-            Some(ReplicaError::Snapshot(error)) if error.kind() == io::ErrorKind::StorageFull
-        ));
+            Some(ReplicaError::Snapshot(error)) if error.kind() == io::ErrorKind::StorageFull);
     }
 }

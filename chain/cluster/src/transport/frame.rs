@@ -264,6 +264,8 @@ fn inflate(compressed: &[u8], declared: usize) -> Result<Bytes, FrameError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::collection::vec;
     use proptest::prelude::*;
     use tensor_tests::allocation::peak_bytes;
@@ -384,7 +386,7 @@ mod tests {
         let length = u32::MAX.to_le_bytes();
         assert_eq!(decode(&length), Err(FrameError::Length { got: u32::MAX as usize }));
         let long = Frame::Message(StreamId(1), noise(MAX_MESSAGE_BYTES + 1));
-        assert!(matches!(decode(&encoded(&long)), Err(FrameError::Length { .. })));
+        assert_matches!(decode(&encoded(&long)), Err(FrameError::Length { .. }));
     }
 
     #[test]
@@ -404,9 +406,9 @@ mod tests {
         };
         let zeros = lz4_flex::block::compress(&vec![0; MAX_MESSAGE_BYTES + 1]);
         for declared in [MAX_MESSAGE_BYTES + 1, u32::MAX as usize] {
-            assert!(matches!(bomb(declared, &zeros), Err(FrameError::Inflation { .. })));
+            assert_matches!(bomb(declared, &zeros), Err(FrameError::Inflation { .. }));
         }
-        assert!(matches!(bomb(1 << 20, &[0; 64]), Err(FrameError::Inflation { .. })));
+        assert_matches!(bomb(1 << 20, &[0; 64]), Err(FrameError::Inflation { .. }));
         // It may not become longer than it said, nor shorter.
         let honest = lz4_flex::block::compress(&[0; 1000]);
         assert!(bomb(1000, &honest).is_ok());

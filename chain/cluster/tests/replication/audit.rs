@@ -1,5 +1,7 @@
 //! Whose signatures count towards a checkpoint.
 
+use std::assert_matches;
+
 use tensor_chain::audit::{BlockTree, TrustedKeys};
 use tensor_chain::{ChainConfig, TensorChain, TensorStore};
 use tensor_cluster::audit::{Auditor, AuditorError};
@@ -14,7 +16,7 @@ async fn a_checkpoint_needs_a_quorum_of_voters_that_computed_the_same_head() {
     // The others answer like nodes of the first release.
     let auditor = Auditor::register(cluster.node(0));
     let alone = auditor.signed(BlockTree::checkpoint).await;
-    assert!(matches!(alone, Err(AuditorError::Unsupported { .. })), "{alone:?}");
+    assert_matches!(alone, Err(AuditorError::Unsupported { .. }));
 
     let _second = Auditor::register(cluster.node(1));
     let keys = auditor.voter_keys().await.unwrap();
@@ -30,9 +32,9 @@ async fn a_checkpoint_needs_a_quorum_of_voters_that_computed_the_same_head() {
         BlockTree::new().checkpoint(&chain)
     });
     let forged = forged.await;
-    assert!(matches!(forged, Err(AuditorError::Disagreement { .. })), "{forged:?}");
+    assert_matches!(forged, Err(AuditorError::Disagreement { .. }));
 
     cluster.isolate(0);
     let isolated = auditor.signed(BlockTree::checkpoint).await;
-    assert!(matches!(isolated, Err(AuditorError::NoQuorum { signed: 1, voters: 3 })), "{isolated:?}");
+    assert_matches!(isolated, Err(AuditorError::NoQuorum { signed: 1, voters: 3 }));
 }

@@ -1,5 +1,7 @@
 //! The parameters of a new cluster reach its genesis block.
 
+use std::assert_matches;
+
 use tensor_chain::encoding::Encode;
 use tensor_chain::{BlockHash, ChainConfig, Parameters};
 use tensor_cluster::InitError;
@@ -34,10 +36,8 @@ async fn members_get_the_parameters_and_nobody_can_change_them() {
     let (first, second) = (cluster.add().await, cluster.add().await);
     let init = |parameters| cluster.node(first).initialize_with(cluster.peer(first), parameters);
     init(chosen()).await.unwrap();
-    assert!(matches!(init(chosen()).await, Err(InitError::Admin(AdminError::AlreadyInitialized))));
-    assert!(
-        matches!(init(Parameters::sparse()).await, Err(InitError::OtherParameters(has)) if has == chosen())
-    );
+    assert_matches!(init(chosen()).await, Err(InitError::Admin(AdminError::AlreadyInitialized)));
+    assert_matches!(init(Parameters::sparse()).await, Err(InitError::OtherParameters(has)) if has == chosen());
     cluster.node(first).add_learner(cluster.peer(second)).await.unwrap();
     assert_eq!(parameters_of(&cluster, second).await, chosen());
 }

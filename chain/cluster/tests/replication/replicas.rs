@@ -1,5 +1,6 @@
 //! Three replicas in one process: acknowledged writes are durable, applied once and visible to reads.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ async fn writes_that_wait_together_share_blocks_and_each_has_its_own_outcome() {
     let mut writes: Vec<Write> = (0..500).map(|n| put(&format!("key-{n}"), "x", None)).collect();
     writes.insert(250, fails);
     let outcomes = cluster.node(leader).submit_many(writes).await;
-    assert!(matches!(outcomes[250], Err(SubmitError::Refused(_))));
+    assert_matches!(outcomes[250], Err(SubmitError::Refused(_)));
     assert_eq!(outcomes.iter().filter(|outcome| outcome.is_ok()).count(), 500);
     let status = cluster.assert_equal().await;
     assert!(status.height.0 < 250, "{} blocks", status.height);
@@ -94,7 +95,7 @@ async fn a_read_sees_what_was_acknowledged_and_is_refused_without_a_quorum() {
 
     cluster.isolate(leader);
     let refused = cluster.node(leader).read_barrier().await;
-    assert!(matches!(refused, Err(ReadError::NoQuorum | ReadError::NotLeader { .. })), "{refused:?}");
+    assert_matches!(refused, Err(ReadError::NoQuorum | ReadError::NotLeader { .. }));
     // The others have a new leader, and what it takes the old one has not.
     let others: Vec<usize> = (0..3).filter(|&index| index != leader).collect();
     let leads =
@@ -128,7 +129,7 @@ async fn a_leader_without_a_quorum_refuses_writes_though_others_are_under_way() 
     until_async("the leader has not heard from the others for long", async || is_alone()).await;
     let lone = tokio::time::timeout(Duration::from_secs(30), node.submit(put("lone", "value", None)));
     let refused = lone.await.expect("an answer while the first request has none");
-    assert!(matches!(refused, Err(SubmitError::Retry | SubmitError::NotLeader { .. })), "{refused:?}");
+    assert_matches!(refused, Err(SubmitError::Retry | SubmitError::NotLeader { .. }));
     drop(stuck);
 }
 
@@ -359,7 +360,7 @@ async fn answers_that_were_given_before_a_read_began_do_not_confirm_it() {
     write.await.unwrap();
     drop(second_answers);
     let read = read.await;
-    assert!(matches!(read, Err(ReadError::NoQuorum | ReadError::NotLeader { .. })), "{read:?}");
+    assert_matches!(read, Err(ReadError::NoQuorum | ReadError::NotLeader { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -383,7 +384,7 @@ async fn a_sole_member_reads_without_a_round_and_needs_one_as_soon_as_there_is_a
     let committed = cluster.put("key", "value", None).await;
     // A future that is ready at its first poll has not waited for Raft's task.
     let at_once = cluster.node(0).read_barrier().now_or_never();
-    assert!(matches!(at_once, Some(Ok(index)) if index >= committed.log_index), "{at_once:?}");
+    assert_matches!(at_once, Some(Ok(index)) if index >= committed.log_index);
 
     let second = cluster.add().await;
     cluster.node(0).add_learner(cluster.peer(second)).await.unwrap();

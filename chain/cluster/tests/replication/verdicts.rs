@@ -1,5 +1,6 @@
 //! Merges and refusals in full through every member, and the cluster version that they need.
 
+use std::assert_matches;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -69,7 +70,7 @@ async fn merges_and_refusals_arrive_whole_through_every_member() {
     };
     assert_eq!([first.merges[0].name(), second.merges[0].name()], ["applied", "orthogonal"]);
     assert_eq!((violation.rule.as_str(), violation.margin()), ("short", Some(5.0)));
-    assert!(matches!(stale, SubmitError::Refused(Refusal::ContractRecord(_))), "{stale}");
+    assert_matches!(stale, SubmitError::Refused(Refusal::ContractRecord(_)));
     for node in &nodes {
         assert_eq!(node.submit_many(writes.clone()).await, results, "a retry");
     }

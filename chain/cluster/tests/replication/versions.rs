@@ -1,5 +1,6 @@
 //! The cluster version and the tokens, with members that answer as release 0.1.0 does.
 
+use std::assert_matches;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -116,7 +117,7 @@ async fn tokens_reach_a_new_node_by_snapshot_and_their_revocation_by_the_log() {
 
     let revoke = || TokenChange::Revoke { name: "a".to_owned() };
     let refused = follower.change_tokens(revoke()).await;
-    assert!(matches!(refused, Err(TokenError::Submit(SubmitError::NotLeader { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(TokenError::Submit(SubmitError::NotLeader { .. })));
     leader.change_tokens(revoke()).await.unwrap();
     tokio::time::timeout(DEADLINE, changes.changed()).await.unwrap().unwrap();
     assert!(follower.tokens().required() && follower.tokens().list().is_empty());

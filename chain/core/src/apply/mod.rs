@@ -236,6 +236,8 @@ pub(crate) fn link(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::model::genesis::ChainParams;
     use crate::model::operation::Operation;
@@ -276,15 +278,15 @@ mod tests {
         let validated =
             validate(&rules, &head, State { index: &index, blocks: &log }, Window::ForDeltas, batch.clone())
                 .unwrap();
-        assert!(matches!(validated.verdicts[0], Err(Refusal::Rejected(Rejection::KeyAbsent { .. }))));
+        assert_matches!(validated.verdicts[0], Err(Refusal::Rejected(Rejection::KeyAbsent { .. })));
         assert_eq!(validated.verdicts[1], Ok(Accepted::default()));
-        assert!(matches!(
+        assert_matches!(
             validated.verdicts[2],
             Err(Refusal::Rejected(Rejection::Conflict {
                 cause: ConflictCause::Delta { .. },
                 with: Height(1)
             }))
-        ));
+        );
         assert_eq!(validated.verdicts[3], Ok(Accepted::default()));
         assert_eq!(validated.accepted, [batch[1].clone(), batch[3].clone()]);
     }

@@ -202,13 +202,12 @@ pub(super) fn has_filled_container(fields: &Map<String, Value>, wanted: &str) ->
 pub(crate) fn terms(id: &str, fields: &Map<String, Value>, mut take: impl FnMut(&str, &[u8])) {
     let mut term = [&[STRING], id.as_bytes()].concat();
     take(ID_PATH, &term);
-    let Ok(()) =
-        walk_fields::<std::convert::Infallible>(fields, (&mut String::new(), 0), &mut |path, _, value| {
-            term.clear();
-            push_term(value, &mut term);
-            take(path, &term);
-            Ok(())
-        });
+    let Ok(()) = walk_fields::<!>(fields, (&mut String::new(), 0), &mut |path, _, value| {
+        term.clear();
+        push_term(value, &mut term);
+        take(path, &term);
+        Ok(())
+    });
 }
 
 #[cfg(test)]

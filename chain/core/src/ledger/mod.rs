@@ -172,7 +172,7 @@ impl Ledger {
         {
             let fault = BlockFault::Rejected {
                 position,
-                rejection: Rejection::BeginTooOld { begin, tip: head.tip.height },
+                refusal: Rejection::BeginTooOld { begin, tip: head.tip.height }.into(),
             };
             return Err(ChainError::ValidationFailed { height: block.header.height, fault });
         }
@@ -410,6 +410,7 @@ mod tests {
     use crate::ledger::store::TensorStore;
     use crate::primitives::ids::Height;
     use crate::storage::index::probe::IndexProbe;
+    use std::assert_matches;
     use std::sync::Arc;
     use std::sync::atomic::Ordering;
     use std::thread;
@@ -479,12 +480,12 @@ mod tests {
             let follows = scope.spawn(|| chain.put("b", ""));
             drop(held);
             for outcome in [fails, follows].map(|commit| commit.join().unwrap()) {
-                assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");
+                assert_matches!(outcome, Err(ChainError::StorageError(_)));
             }
         });
         // Nor is a write rejected because of what that block would have changed.
         let outcome = chain.update("absent", "");
-        assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");
+        assert_matches!(outcome, Err(ChainError::StorageError(_)));
         assert_eq!(chain.height(), Height(1));
         assert_eq!(chain.get("a").unwrap(), Some(b"first".to_vec()));
         assert_eq!(chain.prove("a").unwrap().header().height, Height(1));

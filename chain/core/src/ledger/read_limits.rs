@@ -1,6 +1,7 @@
 //! Limits on the queries that a thread runs for someone else, such as a server's client.
 
 use std::cell::RefCell;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
@@ -62,14 +63,8 @@ impl ReadLimits {
 }
 
 fn within<T>(limits: Option<ReadLimits>, work: impl FnOnce() -> T) -> T {
-    /// Puts the outer limits back, also after a panic.
-    struct Outer(Option<ReadLimits>);
-    impl Drop for Outer {
-        fn drop(&mut self) {
-            CURRENT.set(self.0.take());
-        }
-    }
-    let _outer = Outer(CURRENT.replace(limits));
+    // Puts the outer limits back, also after a panic.
+    let _outer = DropGuard::new(CURRENT.replace(limits), |outer| CURRENT.set(outer));
     work()
 }
 

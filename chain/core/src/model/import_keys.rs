@@ -53,7 +53,7 @@ pub fn check_import_keys<'o>(
 
 /// Whether the deletion of this key is the record that an import has finished. Pruning keeps those.
 pub(crate) fn is_import_record(key: &str) -> bool {
-    key.strip_prefix(IMPORT_KEY_PREFIX).and_then(|name| name.strip_suffix(":done")).is_some_and(names_counter)
+    key.strip_circumfix(IMPORT_KEY_PREFIX, ":done").is_some_and(names_counter)
 }
 
 fn is_allowed(name: &str, operation: &Operation) -> bool {
@@ -72,7 +72,7 @@ fn is_allowed(name: &str, operation: &Operation) -> bool {
 /// A fingerprint, and perhaps a shard tag.
 fn names_counter(name: &str) -> bool {
     let Some((fingerprint, rest)) = name.split_at_checked(FINGERPRINT_DIGITS) else { return false };
-    let tag = rest.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
+    let tag = rest.strip_circumfix('{', '}');
     fingerprint.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
         && (rest.is_empty() || tag.is_some_and(|tag| tag.len() <= MAX_IMPORT_TAG_BYTES))
 }

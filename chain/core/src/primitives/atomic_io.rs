@@ -254,6 +254,7 @@ fn is_temporary_name(name: &OsStr) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -297,7 +298,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("taken");
         fs::create_dir(&path).unwrap();
-        assert!(matches!(atomic_write(&path, b"new"), Err(AtomicIoError::Io(_))));
+        assert_matches!(atomic_write(&path, b"new"), Err(AtomicIoError::Io(_)));
         assert_eq!(names(dir.path()), ["taken"]);
         assert!(path.is_dir());
     }
@@ -306,10 +307,8 @@ mod tests {
     fn a_path_without_parent_is_refused() {
         for path in ["/", "", "..", "a/.."] {
             let error = atomic_write(path, b"x").unwrap_err();
-            assert!(
-                matches!(&error, AtomicIoError::NoParentDir(named) if named == Path::new(path)),
-                "{path}"
-            );
+            assert_matches!(&error, AtomicIoError::NoParentDir(named) if named == Path::new(path),
+                "{path}");
         }
     }
 

@@ -258,6 +258,7 @@ impl ChainId {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -350,7 +351,7 @@ mod tests {
 
         fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
         let refused = Identity::load_or_create(&path);
-        assert!(matches!(refused, Err(IdentityError::FileMode { mode: 0o644, .. })));
+        assert_matches!(refused, Err(IdentityError::FileMode { mode: 0o644, .. }));
     }
 
     #[test]
@@ -362,7 +363,7 @@ mod tests {
         let refused = |bytes: &[u8]| {
             fs::write(&path, bytes).unwrap();
             let error = Identity::load_or_create(&path).unwrap_err();
-            assert!(matches!(error, IdentityError::CorruptFile { .. }), "{error}");
+            assert_matches!(error, IdentityError::CorruptFile { .. });
             assert_eq!(fs::read(&path).unwrap(), bytes);
         };
         for position in 0..sound.len() {

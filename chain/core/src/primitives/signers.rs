@@ -110,6 +110,8 @@ pub(crate) fn signer(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const DOMAIN: Domain = Domain::new("test");
@@ -154,7 +156,7 @@ mod tests {
             };
             accepted.push((0..=u8::MAX).filter(is_accepted).count());
         }
-        assert!(matches!(accepted[..], [21, 1..256, 0, 0]), "{accepted:?}");
+        assert_matches!(accepted[..], [21, 1..256, 0, 0], "{accepted:?}");
     }
 
     #[test]

@@ -184,6 +184,8 @@ impl<'l> Listing<'l> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::ledger::store::TensorStore;
     use crate::model::changeset::Changeset;
@@ -235,6 +237,6 @@ mod tests {
         let listing = Listing::new(chain.ledger().unwrap(), "", height);
         assert_eq!(listing.page(None, 9, Listing::by_history).unwrap(), ["a2", "b999", "c"]);
         assert_eq!(chain.list_at("", Some("a2"), 1, height).unwrap(), ["b999"]);
-        assert!(matches!(chain.list_at("", None, 1, Height(99)), Err(ChainError::BlockNotFound(_))));
+        assert_matches!(chain.list_at("", None, 1, Height(99)), Err(ChainError::BlockNotFound(_)));
     }
 }

@@ -401,6 +401,8 @@ fn slot_key(SessionRequest { client, sequence }: SessionRequest) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::model::rejection::Rejection;
     use crate::storage::index::MemoryIndex;
@@ -550,7 +552,7 @@ mod tests {
         for (client, is_forgotten) in [(2, true), (last_forgotten, true), (last_forgotten + 1, false)] {
             assert_eq!(ask(&index, later + 2, client, 1) == Admission::Expired, is_forgotten, "{client}");
         }
-        assert!(matches!(ask(&index, later + 3, 1, 1), Admission::Known(_)));
+        assert_matches!(ask(&index, later + 3, 1, 1), Admission::Known(_));
         assert_eq!(ask(&index, later + 4, later + 1, 1), Admission::Fresh);
         // There is room for those that follow. Two rows for each client, their number, one outcome each of three.
         let left = MAX_SESSIONS + 1 - FORGOTTEN_AT_ONCE as u64;

@@ -289,6 +289,8 @@ fn holds_other_files(path: &Path) -> io::Result<bool> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -296,7 +298,7 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let path = parent.path().join("a/b");
         let dir = DataDir::open(&path).unwrap();
-        assert!(matches!(DataDir::open(&path), Err(DirError::Locked { .. })));
+        assert_matches!(DataDir::open(&path), Err(DirError::Locked { .. }));
         drop(dir);
         DataDir::open(&path).unwrap();
     }
@@ -306,7 +308,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let held = DataDir::open(dir.path()).unwrap();
         let late = DataDir::open_timeout(dir.path(), Duration::from_millis(10));
-        assert!(matches!(late, Err(DirError::Locked { .. })));
+        assert_matches!(late, Err(DirError::Locked { .. }));
         drop(held);
         DataDir::open_timeout(dir.path(), Duration::from_secs(60)).unwrap();
     }
@@ -322,7 +324,7 @@ mod tests {
             fs::write(dir.path().join("FORMAT"), &flipped).unwrap();
             let got = String::from_utf8(flipped).unwrap();
             let refused = DataDir::open(dir.path()).unwrap_err();
-            assert!(matches!(refused, DirError::UnknownFormat { got: named, .. } if named == got));
+            assert_matches!(refused, DirError::UnknownFormat { got: named, .. } if named == got);
         }
     }
 
@@ -330,7 +332,7 @@ mod tests {
     fn a_directory_of_something_else_is_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), b"").unwrap();
-        assert!(matches!(DataDir::open(dir.path()), Err(DirError::Foreign { .. })));
+        assert_matches!(DataDir::open(dir.path()), Err(DirError::Foreign { .. }));
         assert!(!dir.path().join("FORMAT").exists());
     }
 

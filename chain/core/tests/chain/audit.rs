@@ -1,5 +1,6 @@
 //! Checkpoints and proofs for third parties, and histories that must not pass.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -64,16 +65,16 @@ fn a_history_signed_with_another_key_fails_and_its_signer_is_named() {
     assert_eq!(signers, [(key(1), 3, Height(2))]);
     assert_eq!(audit(&forged, None, None).unwrap().signers[0].key, key(2));
     let error = audit(&forged, Some(&trusting(&[1])), None).unwrap_err();
-    assert!(matches!(error, AuditError::UntrustedSigner { node, .. } if node == key(2).node()), "{error}");
+    assert_matches!(error, AuditError::UntrustedSigner { node, .. } if node == key(2).node());
     let error = audit(&forged, Some(&trusting(&[1])), Some(&checkpoint(&forged, 2))).unwrap_err();
-    assert!(matches!(error, AuditError::TooFewSignatures { signed: 0, .. }), "{error}");
+    assert_matches!(error, AuditError::TooFewSignatures { signed: 0, .. });
 
     // A checkpoint vouches for the blocks of a former signer, but not for its later ones.
     let vouched = checkpoint(&real, 3);
     audit(&real, Some(&trusting(&[3])), Some(&vouched)).unwrap();
     real.put("k", "later").unwrap();
     let error = audit(&real, Some(&trusting(&[3])), Some(&vouched)).unwrap_err();
-    assert!(matches!(error, AuditError::UntrustedSigner { height: Height(3), .. }), "{error}");
+    assert_matches!(error, AuditError::UntrustedSigner { height: Height(3), .. });
 }
 
 #[test]
@@ -85,9 +86,9 @@ fn a_checkpoint_detects_removed_and_reordered_blocks_whose_signatures_are_genuin
     // A forger needs no key for this: the signature is that of the real block.
     assert_eq!(blocks(&reordered)[2].stamp(), blocks(&real)[3].stamp());
     let error = audit(&reordered, Some(&trusted), Some(&signed)).unwrap_err();
-    assert!(matches!(error, AuditError::NotAnExtension { old: 4 }), "{error}");
+    assert_matches!(error, AuditError::NotAnExtension { old: 4 });
     let error = audit(&history(1, &["a", "c"]), Some(&trusted), Some(&signed)).unwrap_err();
-    assert!(matches!(error, AuditError::Shorter { size: 3, old: 4 }), "{error}");
+    assert_matches!(error, AuditError::Shorter { size: 3, old: 4 });
 }
 
 #[test]
@@ -108,7 +109,7 @@ fn a_quorum_counts_each_trusted_key_once() {
     assert_eq!(verify(&(signed_by(&[1, 2, 7]) + "\u{2014} witness.example AAAAAAAA\n"), &three).unwrap(), 2);
     for nodes in [&[1][..], &[1, 1], &[1, 7]] {
         let error = verify(&signed_by(nodes), &three).unwrap_err();
-        assert!(matches!(error, AuditError::TooFewSignatures { signed: 1, keys: 3, quorum: 2 }), "{error}");
+        assert_matches!(error, AuditError::TooFewSignatures { signed: 1, keys: 3, quorum: 2 });
     }
     assert!(verify(&signed_by(&[1]), &trusting(&[1, 1, 2])).is_err());
     assert!(verify(&signed_by(&[1, 2]), &three.clone().with_quorum(3).unwrap()).is_err());
@@ -116,10 +117,10 @@ fn a_quorum_counts_each_trusted_key_once() {
 
     let other_head = checkpoint(&history(1, &["b"]), 3).to_string();
     let spliced = signed_by(&[1, 2]) + other_head.split_once("\n\n").unwrap().1;
-    assert!(matches!(verify(&spliced, &three), Err(AuditError::Signature { .. })));
+    assert_matches!(verify(&spliced, &three), Err(AuditError::Signature { .. }));
     let elsewhere = VerifierKey::new(ChainId([8; 32]), identity(1).public());
     let error = verify(&signed_by(&[1]), &TrustedKeys::new([elsewhere]).unwrap()).unwrap_err();
-    assert!(matches!(error, AuditError::OtherChain { .. }), "{error}");
+    assert_matches!(error, AuditError::OtherChain { .. });
     assert!(TrustedKeys::new([key(1), elsewhere]).is_err());
     assert_eq!(
         format!("# nodes\n\n{}\r\n {}\n{}", key(3), key(2), key(1)).parse::<TrustedKeys>().unwrap(),
@@ -152,8 +153,8 @@ fn a_kept_tree_follows_a_long_chain() {
         assert_eq!(proof.verify(&trusted).unwrap(), Statement::Write { key: name, operations });
     }
     assert!(tree.cosign(&chain, 0).is_err() && tree.cosign(&chain, 1_201).is_err());
-    assert!(matches!(tree.prove_extension(&chain, 1_201), Err(AuditError::Shorter { .. })));
-    assert!(matches!(tree.prove_write(&chain, "k0", Height(1)), Err(AuditError::NoWrite { .. })));
+    assert_matches!(tree.prove_extension(&chain, 1_201), Err(AuditError::Shorter { .. }));
+    assert_matches!(tree.prove_write(&chain, "k0", Height(1)), Err(AuditError::NoWrite { .. }));
 }
 
 #[test]
@@ -182,7 +183,7 @@ fn no_changed_byte_makes_a_proof_say_something_else() {
         for changed in variants(text) {
             let verified = changed.parse::<BlockProof>().and_then(|proof| proof.verify(&trusted));
             // The path of a key can also show that a different key is absent, which is true.
-            assert!(matches!(verified, Err(_) | Ok(Statement::Value { value: None, .. })), "{changed}");
+            assert_matches!(verified, Err(_) | Ok(Statement::Value { value: None, .. }), "{changed}");
         }
     }
     let absent = tree.prove_value(&chain, "k").unwrap().sign(&signer).verify(&trusted).unwrap();
@@ -194,7 +195,7 @@ fn no_changed_byte_makes_a_proof_say_something_else() {
         assert!(changed.parse::<ConsistencyProof>().and_then(|proof| proof.verify(&old, &trusted)).is_err());
     }
     let fork = checkpoint(&history(1, &["z"]), 1);
-    assert!(matches!(extension.verify(fork.head(), &trusted), Err(AuditError::NotAnExtension { old: 2 })));
+    assert_matches!(extension.verify(fork.head(), &trusted), Err(AuditError::NotAnExtension { old: 2 }));
 }
 
 /// The files are never regenerated: proofs that auditors have kept must keep verifying.

@@ -1,5 +1,6 @@
 //! Tests that foreign and tampered blocks are rejected with the right error.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -82,7 +83,7 @@ fn a_proposed_block_is_not_written_until_it_is_appended() {
     chain.append_block(&block).unwrap();
     assert_eq!(chain.get("x").unwrap(), Some(b"y".to_vec()));
     let again = chain.append_block(&block).unwrap_err();
-    assert!(matches!(again, ChainError::ValidationFailed { fault: BlockFault::Height { .. }, .. }));
+    assert_matches!(again, ChainError::ValidationFailed { fault: BlockFault::Height { .. }, .. });
 }
 
 #[test]
@@ -100,7 +101,7 @@ fn a_block_that_nobody_would_append_is_not_built() {
     for changesets in [vec![], too_many, too_long] {
         let error = build(changesets).unwrap_err();
         assert_eq!(fault_name(&error), "Size", "{error}");
-        assert!(matches!(error, ChainError::ValidationFailed { height: Height(6), .. }), "{error}");
+        assert_matches!(error, ChainError::ValidationFailed { height: Height(6), .. });
     }
     let most = build(vec![changeset("a", 500, 0), changeset("b", 500, 0)]).unwrap();
     chain.append_block(&most).unwrap();
@@ -182,7 +183,7 @@ fn verification_finds_every_tampered_field_and_names_the_block() {
         tamper(&mut blocks[4]);
         // As it is: whatever the field, the next block no longer fits.
         let error = verify(&blocks, &params, VerifyDepth::Links).unwrap_err();
-        assert!(matches!(error, ChainError::ValidationFailed { height: Height(4 | 5), .. }), "{error}");
+        assert_matches!(error, ChainError::ValidationFailed { height: Height(4 | 5), .. });
         // With all links made to fit again.
         if expected == "InvalidHash" {
             continue; // that would undo it
@@ -190,7 +191,7 @@ fn verification_finds_every_tampered_field_and_names_the_block() {
         relink(&mut blocks);
         let found = verify(&blocks, &params, needed).unwrap_err();
         assert_eq!(fault_name(&found), expected, "{found}");
-        assert!(matches!(found, ChainError::ValidationFailed { height: Height(4), .. }));
+        assert_matches!(found, ChainError::ValidationFailed { height: Height(4), .. });
         if needed == VerifyDepth::Full {
             verify(&blocks, &params, VerifyDepth::Links).unwrap();
         }
@@ -223,7 +224,7 @@ fn verification_finds_blocks_that_are_missing_or_out_of_place() {
     relink(&mut adopted);
     assert_eq!(fault_name(&verify(&adopted, &other, VerifyDepth::Links).unwrap_err()), "Signature");
 
-    assert!(matches!(verify(&[], &params, VerifyDepth::Links), Err(ChainError::EmptyChain)));
+    assert_matches!(verify(&[], &params, VerifyDepth::Links), Err(ChainError::EmptyChain));
 }
 
 #[test]
@@ -267,7 +268,7 @@ fn a_signed_block_of_a_changeset_that_does_not_stand_is_refused() {
         );
         forged.header.signature = stamp.signature;
         forged.header.tx_root = forged.compute_tx_root();
-        let fault = BlockFault::Rejected { position: 0, rejection: expected };
+        let fault = BlockFault::Rejected { position: 0, refusal: expected.into() };
         match copy.append_block(&forged).unwrap_err() {
             ChainError::ValidationFailed { height: Height(5), fault: found } => assert_eq!(found, fault),
             other => panic!("{other:?}"),

@@ -1,5 +1,6 @@
 //! Training, installing and reporting on codebooks, and drift.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
@@ -103,31 +104,31 @@ fn the_largest_codebook_fits_in_a_block() {
     let chain = chain_on(None);
     let book = |entries| GlobalCodebook::from_centroids(vec![padded(&[1.0]); entries]).unwrap();
     chain.install_codebook(&book(max_entries(DIM))).unwrap();
-    assert!(matches!(chain.install_codebook(&book(max_entries(DIM) + 1)), Err(Error::Entries { .. })));
+    assert_matches!(chain.install_codebook(&book(max_entries(DIM) + 1)), Err(Error::Entries { .. }));
 }
 
 #[test]
 fn bad_requests_name_their_cause() {
     let (chain, all) = (chain_on(None), Scope::default());
-    assert!(matches!(chain.codebook_usage(&all), Err(Error::NoCodebook)));
-    assert!(matches!(chain.drift_series(&all, 10), Err(Error::NoCodebook)));
-    assert!(matches!(chain.local_codebook(""), Err(Error::NoCodebook)));
-    assert!(matches!(chain.analyze_transitions(&all, ValidationConfig::default()), Err(Error::NoCodebook)));
+    assert_matches!(chain.codebook_usage(&all), Err(Error::NoCodebook));
+    assert_matches!(chain.drift_series(&all, 10), Err(Error::NoCodebook));
+    assert_matches!(chain.local_codebook(""), Err(Error::NoCodebook));
+    assert_matches!(chain.analyze_transitions(&all, ValidationConfig::default()), Err(Error::NoCodebook));
     chain.update_local_codebooks().unwrap();
-    assert!(matches!(chain.train_codebook(&all, &TrainOptions::new(2)), Err(Error::NoVectors)));
-    assert!(matches!(chain.train_codebook(&all, &TrainOptions::new(0)), Err(Error::Entries { .. })));
+    assert_matches!(chain.train_codebook(&all, &TrainOptions::new(2)), Err(Error::NoVectors));
+    assert_matches!(chain.train_codebook(&all, &TrainOptions::new(0)), Err(Error::Entries { .. }));
     let narrow = GlobalCodebook::from_centroids(vec![vec![1.0]]).unwrap();
-    assert!(matches!(chain.install_codebook(&narrow), Err(Error::Dimension { got: 1, expected: DIM })));
-    assert!(matches!(
+    assert_matches!(chain.install_codebook(&narrow), Err(Error::Dimension { got: 1, expected: DIM }));
+    assert_matches!(
         chain.install_codebook(&axes(1).with_metric(Metric::Dot).unwrap()),
         Err(Error::Invalid(_))
-    ));
+    );
     assert_eq!(chain.height(), Height::GENESIS);
 
     chain.install_codebook(&axes(1)).unwrap();
-    assert!(matches!(chain.codebook_usage(&Scope::heights(None, Some(2))), Err(Error::AboveTip { .. })));
-    assert!(matches!(chain.codebook_usage(&Scope::heights(Some(1), Some(0))), Err(Error::Invalid(_))));
-    assert!(matches!(chain.drift_series(&all, 0), Err(Error::Invalid(_))));
+    assert_matches!(chain.codebook_usage(&Scope::heights(None, Some(2))), Err(Error::AboveTip { .. }));
+    assert_matches!(chain.codebook_usage(&Scope::heights(Some(1), Some(0))), Err(Error::Invalid(_)));
+    assert_matches!(chain.drift_series(&all, 0), Err(Error::Invalid(_)));
 }
 
 #[test]
@@ -198,7 +199,7 @@ fn analysis_validates_each_keys_successive_vectors() {
     assert_near(all.mean_similarity, 0.5);
     let first = &all.first_invalid[0];
     assert_eq!((first.key.as_str(), first.height), ("a", second));
-    assert!(matches!(first.reason, RejectionReason::TooFar { .. }));
+    assert_matches!(first.reason, RejectionReason::TooFar { .. });
     // The old vector is from before the range.
     assert_eq!(analyze(Scope::heights(Some(5), None)).invalid_from, 1);
     assert_eq!(analyze(Scope::default().prefix("a")).transitions, 2);

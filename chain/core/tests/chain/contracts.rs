@@ -3,6 +3,8 @@
 mod record;
 mod reports;
 
+use std::assert_matches;
+
 use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Cause, Quantity, Rule, Shape, Subject, Violation};
 use tensor_chain::encoding::{Decode, Encode};
@@ -103,10 +105,8 @@ fn every_shape_accepts_its_bound_and_refuses_one_code_step_beyond_it() {
             let tip = chain.tip_hash();
             let found = commit(&beyond).unwrap_or_else(|| panic!("{subject} beyond {shape}"));
             assert_eq!((found.rule.as_str(), found.key.as_str(), found.subject), ("bound", "v/a", subject));
-            assert!(
-                matches!(found.cause, Cause::Outside { quantity, .. } if quantity == expected),
-                "{found}"
-            );
+            assert_matches!(found.cause, Cause::Outside { quantity, .. } if quantity == expected,
+                "{found}");
             assert!(found.margin().is_some_and(|margin| margin > 0.0 && margin <= 1.0), "{found}");
             assert_eq!(chain.tip_hash(), tip);
             assert_eq!(commit(&on), None, "{subject} on {shape}");

@@ -1,5 +1,6 @@
 //! Cluster version 2: its entries, its rules for sessions, and the bytes of its formats.
 
+use std::assert_matches;
 use std::fs;
 
 use tensor_chain::encoding::{Decode, Encode};
@@ -46,7 +47,7 @@ fn a_reused_sequence_number_is_refused_from_version_2_on() {
     control(&node, 5, &ControlEntry::Version(2));
     assert_eq!(put_keys(&node, 6, &[("c", 1)]), old[..1], "remembered without a digest");
     let new = put_keys(&node, 7, &[("d", 2), ("e", 2), ("d", 2)]);
-    assert!(matches!(new[0], WriteOutcome::Committed { log_index: 7, .. }), "{new:?}");
+    assert_matches!(new[0], WriteOutcome::Committed { log_index: 7, .. }, "{new:?}");
     assert_eq!(new[1..], [WriteOutcome::SequenceReused, new[0].clone()]);
     assert_eq!(put_keys(&node, 8, &[("e", 2), ("d", 2)]), new[1..]);
     let stored = ["a", "b", "c", "d", "e"].map(|key| node.chain().get(key).unwrap().is_some());
@@ -65,7 +66,7 @@ fn a_conditional_write_is_a_retry_whatever_height_the_node_evaluated_it_at() {
         outcomes(&node, index, &batch(&node, vec![Write { changeset, session }]))
     };
     let first = attempt(4, 0, "x");
-    assert!(matches!(first[0], WriteOutcome::Committed { .. }), "{first:?}");
+    assert_matches!(first[0], WriteOutcome::Committed { .. }, "{first:?}");
     assert_eq!(attempt(5, u64::MAX, "x"), first);
     assert_eq!(attempt(6, 0, "y"), [WriteOutcome::SequenceReused]);
 }

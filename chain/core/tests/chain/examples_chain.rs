@@ -1,5 +1,6 @@
 //! The worked examples of the published chain documentation, as tests.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use tensor_chain::{
@@ -157,10 +158,10 @@ fn a_chain_with_a_codebook_refuses_steps_that_it_does_not_know() -> Result {
             }
         }
         let unknown = commit([1.0, 0.0, 0.0, 0.0], state).unwrap_err();
-        assert!(matches!(unknown, tensor_chain::ChainError::InvalidTransition { .. }), "{unknown}");
+        assert_matches!(unknown, tensor_chain::ChainError::InvalidTransition { .. });
     }
     let too_far = commit([1.0, 0.0, 0.0, 0.0], [0.0, 1.0, 0.0, 0.0]).unwrap_err();
-    assert!(matches!(too_far, tensor_chain::ChainError::InvalidTransition { .. }), "{too_far}");
+    assert_matches!(too_far, tensor_chain::ChainError::InvalidTransition { .. });
     // Without an embedding before there is no step, and without any nothing to hold against it.
     let tx = crate::common::begin_put(&chain, "k", "v");
     tx.set_after_embedding([1.0, 0.0, 0.0, 0.0])?;

@@ -1,6 +1,7 @@
 //! The published walk-through of codebooks and transition validation, and what must hold for any stream of
 //! observations.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -51,10 +52,10 @@ fn too_little_to_train_on() {
     assert!(GlobalCodebook::from_kmeans(&[vec![1.0]], 0, 100).unwrap().is_empty());
     let two = [vec![1.0, 0.0], vec![0.0, 1.0]];
     assert_eq!(GlobalCodebook::from_kmeans(&two, 8, 100).unwrap().len(), 2);
-    assert!(matches!(
+    assert_matches!(
         GlobalCodebook::from_kmeans(&[vec![1.0], vec![1.0, 2.0]], 1, 1),
         Err(CodebookError::DimensionMismatch { got: 2, expected: 1 })
-    ));
+    );
 }
 
 #[test]
@@ -113,20 +114,20 @@ fn entries_have_ids_labels_and_magnitudes() {
 
 #[test]
 fn what_no_codebook_takes() {
-    assert!(matches!(
+    assert_matches!(
         GlobalCodebook::from_centroids(vec![vec![1.0], vec![1.0, 2.0]]),
         Err(CodebookError::DimensionMismatch { got: 2, expected: 1 })
-    ));
-    assert!(matches!(axes().quantize(&[1.0]), Err(CodebookError::DimensionMismatch { got: 1, expected: 3 })));
-    assert!(matches!(
+    );
+    assert_matches!(axes().quantize(&[1.0]), Err(CodebookError::DimensionMismatch { got: 1, expected: 3 }));
+    assert_matches!(
         axes().quantize(&[1.0, f32::NAN, 0.0]),
         Err(CodebookError::Kernel(KernelError::NonFinite { .. }))
-    ));
+    );
     let empty = GlobalCodebook::empty(3).unwrap();
     assert_eq!(empty.quantize(&[1.0, 0.0, 0.0]), Err(CodebookError::Empty));
     assert!(!empty.is_valid_state(&[1.0, 0.0, 0.0], decimal("0")).unwrap());
     let too_many = GlobalCodebook::from_centroids(vec![vec![1.0]; 65_537]);
-    assert!(matches!(too_many, Err(CodebookError::TooManyEntries { .. })));
+    assert_matches!(too_many, Err(CodebookError::TooManyEntries { .. }));
 }
 
 #[test]
@@ -145,10 +146,10 @@ fn the_integer_form_keeps_directions_and_sizes() {
 
     let huge =
         GlobalCodebook::from_centroids(vec![vec![1.0], vec![1e30]]).unwrap().with_metric(Metric::L2).unwrap();
-    assert!(matches!(
+    assert_matches!(
         huge.to_consensus(),
         Err(CodebookError::Kernel(KernelError::MagnitudeOutOfRange { position: 1, .. }))
-    ));
+    );
     assert!(GlobalCodebook::from_centroids(vec![]).unwrap().to_consensus().is_err());
 }
 

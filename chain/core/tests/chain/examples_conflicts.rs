@@ -1,6 +1,7 @@
 //! The published worked examples of conflict detection and merging, the nine rules one by one, and what
 //! must hold for any deltas.
 
+use std::assert_matches;
 use std::collections::HashSet;
 
 use proptest::prelude::*;
@@ -273,7 +274,7 @@ fn what_cannot_be_compared_is_an_error() {
         delta(&dense, &[], 1)
     };
     let overflow = manager().merge(&huge(1..11), &huge(11..21));
-    assert!(matches!(overflow, Err(ConsensusError::Kernel(_))), "{overflow:?}");
+    assert_matches!(overflow, Err(ConsensusError::Kernel(_)));
     assert!(manager().merge_all(&[huge(1..11), huge(11..21)]).is_err());
 }
 
@@ -283,12 +284,12 @@ fn a_configuration_out_of_order_is_an_error() {
         orthogonal_threshold: Decimal::from_ten_thousandths(8_000),
         ..ConsensusConfig::default()
     };
-    assert!(matches!(
+    assert_matches!(
         ConflictDetector::new(orthogonal_above_conflict),
         Err(ConsensusError::Kernel(KernelError::BadThreshold { name: "orthogonal", .. }))
-    ));
+    );
     let not_a_number = ConsensusConfig { sparsity_threshold: f32::NAN, ..ConsensusConfig::default() };
-    assert!(matches!(ConflictDetector::new(not_a_number), Err(ConsensusError::BadSparsityThreshold { .. })));
+    assert_matches!(ConflictDetector::new(not_a_number), Err(ConsensusError::BadSparsityThreshold { .. }));
 }
 
 /// Deltas with few positions, keys and values, so that every class comes up.

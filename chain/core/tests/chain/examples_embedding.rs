@@ -1,5 +1,7 @@
 //! The published walk-through of an embedding's life: before, after, delta.
 
+use std::assert_matches;
+
 use tensor_chain::{DEFAULT_EMBEDDING_DIM, EmbeddingError, EmbeddingState};
 use tensor_kernels::{KernelError, SparseVec};
 
@@ -67,8 +69,8 @@ fn what_does_not_fit_is_refused() {
     );
     for threshold in [-0.1, f32::NAN, f32::INFINITY] {
         let refused = state().compute_with_threshold(&[1.0, 2.0], threshold).unwrap_err();
-        assert!(matches!(refused, EmbeddingError::BadThreshold { .. }), "{threshold}");
+        assert_matches!(refused, EmbeddingError::BadThreshold { .. }, "{threshold}");
     }
     let overflow = EmbeddingState::from_dense(&[f32::MIN]).unwrap().compute_from_dense(&[f32::MAX]);
-    assert!(matches!(overflow, Err(EmbeddingError::Vector(_))));
+    assert_matches!(overflow, Err(EmbeddingError::Vector(_)));
 }

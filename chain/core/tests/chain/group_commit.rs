@@ -1,5 +1,6 @@
 //! Many committers at once: batches form, everyone is served, and failures reach everyone they concern.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Barrier;
 use std::thread;
@@ -78,7 +79,7 @@ fn a_rejected_commit_does_not_concern_the_others_of_its_batch() {
         );
         [a, b, c].map(|commit| commit.join().unwrap())
     });
-    assert!(matches!(outcomes, [Ok(a), Err(ChainError::TransactionFailed(_)), Ok(c)] if a == c));
+    assert_matches!(outcomes, [Ok(a), Err(ChainError::TransactionFailed(_)), Ok(c)] if a == c);
     assert_eq!(chain.get_tip().unwrap().unwrap().changesets.len(), 2);
 }
 

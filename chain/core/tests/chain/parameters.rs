@@ -1,5 +1,7 @@
 //! Presets, and the explanation of a conflict.
 
+use std::assert_matches;
+
 use tensor_chain::{
     ChainConfig, ChainError, Changeset, ConflictExplanation, ConflictRule, Height, Parameters, TensorChain,
 };
@@ -53,7 +55,7 @@ fn an_explanation_is_short_and_only_for_a_conflict() {
     for height in [0, 1] {
         assert_eq!(chain.explain_conflict(&other, Height(height)).unwrap(), None);
     }
-    assert!(matches!(chain.explain_conflict(&other, Height(2)), Err(ChainError::BlockNotFound(_))));
+    assert_matches!(chain.explain_conflict(&other, Height(2)), Err(ChainError::BlockNotFound(_)));
     assert!(chain.explain_conflict(&delta(&[1.0]), Height(1)).is_err());
 }
 

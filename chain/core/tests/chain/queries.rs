@@ -2,6 +2,7 @@
 
 use crate::common::{HandClock, begin_put, chain, chain_with, config, delta, put};
 use proptest::prelude::*;
+use std::assert_matches;
 use std::sync::Arc;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{
@@ -142,8 +143,8 @@ fn drift_is_what_the_codebook_misses() {
     );
     assert!((drift.slope - 0.8).abs() < 1e-3, "0.8 from one block to the next");
     for (start, end) in [(start, Height(9)), (Height(9), end), (Height(9), Height(9))] {
-        assert!(matches!(chain.drift(start, end), Err(ChainError::BlockNotFound(Height(9)))));
-        assert!(matches!(chain.drift_from(&codebook, start, end), Err(ChainError::BlockNotFound(Height(9)))));
+        assert_matches!(chain.drift(start, end), Err(ChainError::BlockNotFound(Height(9))));
+        assert_matches!(chain.drift_from(&codebook, start, end), Err(ChainError::BlockNotFound(Height(9))));
     }
     // Of no blocks, where the bounds are the wrong way round or nothing has a code.
     for none in [chain.drift_from(&codebook, end, start).unwrap(), chain.drift(start, end).unwrap()] {

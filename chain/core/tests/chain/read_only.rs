@@ -1,5 +1,6 @@
 //! Reading a data directory without its lock.
 
+use std::assert_matches;
 use std::fs;
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -77,7 +78,7 @@ fn a_watch_reports_each_block_once_across_a_crash() {
     chain.put("a", "").unwrap();
     let mut new = DirWatch::new(dir.path(), None).unwrap();
     let mut all = DirWatch::new(dir.path(), Some(Height::GENESIS)).unwrap();
-    assert!(matches!(DirWatch::new(dir.path(), Some(Height(3))), Err(ChainError::BlockNotFound(Height(2)))));
+    assert_matches!(DirWatch::new(dir.path(), Some(Height(3))), Err(ChainError::BlockNotFound(Height(2))));
     assert!(poll(&mut new).unwrap().is_empty());
     chain.put("b", "").unwrap();
     drop(chain);

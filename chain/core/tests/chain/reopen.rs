@@ -1,5 +1,6 @@
 //! A chain in a directory: what is there after closing, after a crash, and after damage.
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -122,9 +123,7 @@ fn values_of_any_length_are_what_was_written_whoever_reads_them() {
     };
     let refused = swap(&other).unwrap_err();
     let differs = Rejection::LongValueDiffers { key: "a6".to_owned() };
-    assert!(
-        matches!(refused, ChainError::TransactionFailed(TransactionFailure::Rejected(verdict)) if verdict == differs)
-    );
+    assert_matches!(refused, ChainError::TransactionFailed(TransactionFailure::Rejected(verdict)) if verdict == differs);
     swap(&old).unwrap();
     swap(&new).unwrap();
     let before = contents(&chain);
@@ -185,7 +184,7 @@ fn recent_deltas_and_the_codebook_in_force_are_known_again() {
         };
         let build = |begin| chain.new_block().changeset(changeset(begin)).build();
         let error = build(chain.height().0 - 1).unwrap_err();
-        assert!(matches!(error, ChainError::ConflictDetected { .. }), "{error}");
+        assert_matches!(error, ChainError::ConflictDetected { .. });
         let header = build(chain.height().0).unwrap().header;
         assert_eq!((header.codebook_epoch, header.quantized_codes), (1, vec![0]));
         chain.close().unwrap();
@@ -203,7 +202,7 @@ fn a_log_whose_blocks_do_not_follow_each_other_is_not_opened() {
     let chain = TensorChain::with_config(TensorStore::open(forged.path()).unwrap(), config());
     match chain.initialize().unwrap_err() {
         ChainError::ValidationFailed { height, fault } => {
-            assert!(matches!(fault, BlockFault::InvalidHash { .. }), "{fault}");
+            assert_matches!(fault, BlockFault::InvalidHash { .. });
             assert_eq!(height, Height(9));
         }
         other => unreachable!("{other}"),
@@ -229,14 +228,14 @@ fn another_last_block_of_the_same_length_is_noticed() {
     };
     // While the chain is open it knows its tip.
     fs::write(&log, &replacement).unwrap();
-    assert!(matches!(*storage_error(chain.verify()), StoreError::OtherTip { .. }));
+    assert_matches!(*storage_error(chain.verify()), StoreError::OtherTip { .. });
     fs::write(&log, &genuine).unwrap();
     chain.verify().unwrap();
     // Closed, the marker beside the log knows it.
     chain.close().unwrap();
     fs::write(&log, &replacement).unwrap();
     let error = storage_error(verify_dir(dir.path(), VerifyDepth::Links));
-    assert!(matches!(&*error, StoreError::Log(LogError::Corrupt { reason: Damage::Tip, .. })), "{error}");
+    assert_matches!(&*error, StoreError::Log(LogError::Corrupt { reason: Damage::Tip, .. }));
 }
 
 #[test]
@@ -256,7 +255,7 @@ fn only_one_may_have_it_open() {
     let dir = tempfile::tempdir().unwrap();
     let chain = open(dir.path());
     let refused = TensorStore::open(dir.path()).unwrap_err();
-    assert!(matches!(refused, StoreError::Dir(DirError::Locked { .. })), "{refused}");
+    assert_matches!(refused, StoreError::Dir(DirError::Locked { .. }));
     // Verifying and dumping need no lock.
     chain.put("k", "v").unwrap();
     verify_dir(dir.path(), VerifyDepth::Links).unwrap();
@@ -467,8 +466,8 @@ fn a_changed_log_of_a_closed_chain_is_noticed() {
     changed[bytes.len() / 2] ^= 1;
     for damaged in [&changed, &bytes[..bytes.len() - 1], &[&bytes[..], b"x"].concat()[..]] {
         fs::write(&log, damaged).unwrap();
-        assert!(matches!(verify_dir(dir.path(), VerifyDepth::Links), Err(ChainError::StorageError(_))));
-        assert!(matches!(TensorStore::open(dir.path()), Err(StoreError::Log(_))));
+        assert_matches!(verify_dir(dir.path(), VerifyDepth::Links), Err(ChainError::StorageError(_)));
+        assert_matches!(TensorStore::open(dir.path()), Err(StoreError::Log(_)));
     }
     fs::write(&log, &bytes).unwrap();
     open(dir.path()).verify_full().unwrap();
@@ -510,7 +509,7 @@ fn a_backup_taken_under_load_is_a_whole_chain() {
     restored.put("k", "of the copy").unwrap();
     restored.verify_full().unwrap();
     assert!(chain.backup(&copy).is_err(), "never over something else");
-    assert!(matches!(chain.backup(dir.path()), Err(ChainError::StorageError(_))));
+    assert_matches!(chain.backup(dir.path()), Err(ChainError::StorageError(_)));
 }
 
 fn files_below(dir: &Path) -> Vec<PathBuf> {

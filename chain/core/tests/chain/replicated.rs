@@ -1,5 +1,6 @@
 //! Tests that the same replicated log entries bring every node to the same state, however it receives them.
 
+use std::assert_matches;
 use std::num::NonZeroU64;
 use std::path::Path;
 
@@ -129,9 +130,7 @@ fn a_request_is_applied_once_and_answered_alike_every_time() {
     let once = || write(swap("k", "1", "2"), Some((2, 1)));
     // Twice in one entry, and again in a later one.
     let first = outcomes(&leader, 4, &batch(&leader, vec![once(), once()]));
-    assert!(
-        matches!(&first[0], WriteOutcome::Committed { receipt, log_index: 4 } if receipt.height == Height(2))
-    );
+    assert_matches!(&first[0], WriteOutcome::Committed { receipt, log_index: 4, .. } if receipt.height == Height(2));
     assert_eq!(first[0], first[1]);
     assert_eq!(outcomes(&leader, 5, &batch(&leader, vec![once()])), first[..1]);
     assert_eq!(leader.chain().height(), Height(2));
@@ -341,10 +340,10 @@ fn a_snapshot_of_another_chain_than_the_voters_signed_here_is_not_installed() {
         outcomes(&other, index, &batch(&other, vec![write(put("k", "other"), None)]));
     }
     let refused = other.install_snapshot(&snapshot[..], Some(dir.path()));
-    assert!(matches!(refused, Err(SnapshotError::Chain(ChainError::Diverged(_)))), "{refused:?}");
+    assert_matches!(refused, Err(SnapshotError::Chain(ChainError::Diverged(_))));
     drop(other);
     let refused = TensorStore::open_replicated(other_dir.path());
-    assert!(matches!(refused, Err(StoreError::Quarantined { .. })));
+    assert_matches!(refused, Err(StoreError::Quarantined { .. }));
 }
 
 #[test]
@@ -362,7 +361,7 @@ fn a_damaged_snapshot_is_not_installed() {
         assert_eq!(follower.applied().unwrap(), None);
     }
     let cut = &snapshot[..snapshot.len() - 1];
-    assert!(matches!(node(2).install_snapshot(cut, Some(dir.path())), Err(SnapshotError::Io(_))));
+    assert_matches!(node(2).install_snapshot(cut, Some(dir.path())), Err(SnapshotError::Io(_)));
 }
 
 #[test]
@@ -383,7 +382,7 @@ fn without_its_index_a_node_goes_the_same_way_again_past_its_own_blocks() {
     // Another entry than before would lead to another block than the one that is there.
     let other = batch(&follower, vec![write(put("k", "other"), None)]);
     let Err(ChainError::StorageError(error)) = follower.apply(at(31), &other) else { panic!() };
-    assert!(matches!(*error, StoreError::OtherBlock { .. }), "{error}");
+    assert_matches!(*error, StoreError::OtherBlock { .. });
     for (index, entry) in (31..).zip(&log[30..]) {
         follower.apply(at(index), entry).unwrap();
     }
@@ -407,7 +406,7 @@ fn who_reads_the_directory_of_a_resting_node_sees_all_its_blocks_and_leaves_it_a
         assert_eq!(chain.tip_hash(), leader.chain().tip_hash());
         assert_eq!(chain.get("other-39").unwrap(), Some(b"x".to_vec()));
         assert_eq!(chain.list("", None, 1_000).unwrap(), leader.chain().list("", None, 1_000).unwrap());
-        assert!(matches!(chain.put("k", "v"), Err(ChainError::Replicated)));
+        assert_matches!(chain.put("k", "v"), Err(ChainError::Replicated));
         chain.close().unwrap();
     };
     read();
@@ -441,15 +440,15 @@ fn a_node_that_stops_below_the_end_of_its_own_blocks_leaves_a_sound_log() {
 #[test]
 fn a_chain_is_either_a_clusters_or_its_own() {
     let (leader, _) = leader();
-    assert!(matches!(leader.chain().put("k", "v"), Err(ChainError::Replicated)));
+    assert_matches!(leader.chain().put("k", "v"), Err(ChainError::Replicated));
     let dir = tempfile::tempdir().unwrap();
     drop(node_in(dir.path()));
     let chain = TensorChain::new(TensorStore::open(dir.path()).unwrap(), "embedded");
-    assert!(matches!(chain.initialize(), Err(ChainError::NotInitialized)), "it begins with the cluster");
+    assert_matches!(chain.initialize(), Err(ChainError::NotInitialized), "it begins with the cluster");
 
     let dir = tempfile::tempdir().unwrap();
     TensorChain::new(TensorStore::open(dir.path()).unwrap(), "embedded").initialize().unwrap();
-    assert!(matches!(TensorStore::open_replicated(dir.path()), Err(StoreError::NotReplicated { .. })));
+    assert_matches!(TensorStore::open_replicated(dir.path()), Err(StoreError::NotReplicated { .. }));
 }
 
 #[test]
@@ -483,7 +482,7 @@ fn what_a_power_loss_did_to_blocks_that_were_not_synced_is_taken_away_and_nothin
     let verified = || verify_dir(dir.path(), VerifyDepth::Links).map(|report| report.torn_tail);
     for below in [synced_len - 1, synced_len / 2] {
         let refused = with_damage_at(below).unwrap_err();
-        assert!(matches!(refused, StoreError::Log(LogError::Corrupt { .. })), "{refused}");
+        assert_matches!(refused, StoreError::Log(LogError::Corrupt { .. }));
         assert!(verified().is_err(), "at {below}");
     }
     // Without the note of how much was synced nothing can be told apart.

@@ -1,5 +1,6 @@
 //! A pruned chain against a twin that keeps everything, and what its files hold afterwards.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -192,7 +193,7 @@ fn below_the_horizon_reads_name_it_and_transactions_are_refused() {
     assert_eq!((planned.blocks, planned.writes, chain.horizon()), (4, 3, Height::GENESIS));
     assert_eq!(chain.prune(horizon, None).unwrap(), planned);
     assert_eq!(chain.prune(below, None).unwrap().horizon, horizon);
-    assert!(matches!(chain.prune(Height(7), None), Err(ChainError::BlockNotFound(Height(7)))));
+    assert_matches!(chain.prune(Height(7), None), Err(ChainError::BlockNotFound(Height(7))));
     let Err(VectorError::Chain(search)) = chain.nearest(&NearestQuery::new(vec![1.0; 4], 1).at(below)) else {
         panic!("a search below the horizon was answered");
     };
@@ -208,12 +209,9 @@ fn below_the_horizon_reads_name_it_and_transactions_are_refused() {
     let begun_at =
         |height| Changeset::new(Some(height), BTreeSet::new(), vec![put("other", "x")], None).unwrap();
     let refusal = chain.commit_changeset(begun_at(below)).unwrap_err();
-    assert!(
-        matches!(
-            refusal,
-            ChainError::TransactionFailed(TransactionFailure::Rejected(Rejection::BeginTooOld { .. }))
-        ),
-        "{refusal:?}"
+    assert_matches!(
+        refusal,
+        ChainError::TransactionFailed(TransactionFailure::Rejected(Rejection::BeginTooOld { .. }))
     );
     chain.commit_changeset(begun_at(horizon)).unwrap();
     let usage = chain.usage().unwrap();

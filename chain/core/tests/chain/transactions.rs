@@ -1,5 +1,6 @@
 //! Transactions from begin to answer: isolation, first committer wins, conditions.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::thread;
 
@@ -97,7 +98,7 @@ fn limits_are_named() {
     for max_txs_per_block in [0, 1_001, usize::MAX] {
         let config = ChainConfig { max_txs_per_block, ..config() };
         let refused = TensorChain::with_config(TensorStore::new(), config).initialize().unwrap_err();
-        assert!(matches!(refused, ChainError::BlockLimit { got } if got == max_txs_per_block), "{refused}");
+        assert_matches!(refused, ChainError::BlockLimit { got } if got == max_txs_per_block);
     }
     let few = chain_with(ChainConfig { max_txs_per_block: 2, ..config() });
     let three = few.begin().unwrap();
@@ -114,16 +115,16 @@ fn limits_are_named() {
     }
     chain.put("k".repeat(4_096), vec![7; tensor_chain::MAX_VALUE_BYTES]).unwrap();
     let huge = chain.put("k", vec![7; tensor_chain::MAX_VALUE_BYTES + 1]).unwrap_err();
-    assert!(matches!(
+    assert_matches!(
         failure(huge),
         TransactionFailure::Changeset(ChangesetError::Transaction(TransactionError::ValueLength { .. }))
-    ));
+    );
     let two = chain.begin().unwrap();
     for key in ["a", "b"] {
         two.add_operation(put(key, vec![7; 600_000])).unwrap();
     }
     let error = failure(chain.commit(two).unwrap_err());
-    assert!(matches!(error, TransactionFailure::Changeset(ChangesetError::TooLarge { .. })), "{error}");
+    assert_matches!(error, TransactionFailure::Changeset(ChangesetError::TooLarge { .. }));
 }
 
 #[test]
@@ -353,9 +354,9 @@ fn open_transactions_are_counted_until_they_end_or_are_dropped() {
 #[test]
 fn nothing_works_before_initialize_and_initialize_works_twice() {
     let chain = TensorChain::new(TensorStore::new(), "node1");
-    assert!(matches!(chain.begin(), Err(ChainError::NotInitialized)));
-    assert!(matches!(chain.get("k"), Err(ChainError::NotInitialized)));
-    assert!(matches!(chain.verify(), Err(ChainError::NotInitialized)));
+    assert_matches!(chain.begin(), Err(ChainError::NotInitialized));
+    assert_matches!(chain.get("k"), Err(ChainError::NotInitialized));
+    assert_matches!(chain.verify(), Err(ChainError::NotInitialized));
     assert_eq!(chain.iter().count(), 0);
     chain.initialize().unwrap();
     chain.put("k", "v").unwrap();
@@ -369,7 +370,7 @@ fn the_store_must_hold_the_configured_nodes_key() {
     let node_id = store.identity().unwrap().node_id();
     let wrong = ChainConfig { node_id: Some(Default::default()), ..config() };
     let error = TensorChain::with_config(store, wrong).initialize().unwrap_err();
-    assert!(matches!(error, ChainError::NodeIdMismatch { actual, .. } if actual == node_id), "{error}");
+    assert_matches!(error, ChainError::NodeIdMismatch { actual, .. } if actual == node_id);
 }
 
 proptest! {

@@ -139,6 +139,8 @@ pub fn fuzz_messages(bytes: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
     use tensor_tests::allocation::peak_bytes;
@@ -194,9 +196,7 @@ mod tests {
             assert_eq!(format!("{:?}", decode_outcome(&bytes).unwrap()), format!("{outcome:?}"));
         }
         let local = decode_outcome(&encode_outcome(&Err(GossipError::Stopped), ME)).unwrap();
-        assert!(
-            matches!(local, Err(GossipError::Remote { node: ME, reason }) if reason.contains("shutting down"))
-        );
+        assert_matches!(local, Err(GossipError::Remote { node: ME, reason }) if reason.contains("shutting down"));
     }
 
     proptest! {

@@ -46,6 +46,7 @@ mod tasks;
 mod writes;
 
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -88,13 +89,7 @@ impl fmt::Debug for Gossip {
 }
 
 /// The tasks hold [`Shared`] too, so its own drop cannot stop them.
-struct StopOnDrop(Arc<Shared>);
-
-impl Drop for StopOnDrop {
-    fn drop(&mut self) {
-        self.0.tasks.stop();
-    }
-}
+type StopOnDrop = DropGuard<Arc<Shared>, fn(Arc<Shared>)>;
 
 /// What the handle, the tasks and the peer services have in common.
 struct Shared {
@@ -184,7 +179,8 @@ impl Gossip {
         shared.tasks.spawn(replication::push(Arc::clone(&shared)));
         shared.tasks.spawn(replication::repair(Arc::clone(&shared)));
         shared.tasks.spawn(checkpoint::run(Arc::clone(&shared)));
-        Ok(Self { _owner: Arc::new(StopOnDrop(Arc::clone(&shared))), shared })
+        let owner = StopOnDrop::new(Arc::clone(&shared), |shared| shared.tasks.stop());
+        Ok(Self { shared, _owner: Arc::new(owner) })
     }
 
     /// Declares that the store replaces a lost one. `on_filled` is called once it has all that some peer has.

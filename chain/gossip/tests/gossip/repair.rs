@@ -4,6 +4,8 @@ mod cost;
 mod network;
 mod tree;
 
+use std::assert_matches;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_gossip::crdt::{Operation, Value, Vector};
@@ -191,6 +193,6 @@ fn a_log_larger_than_a_frame_is_repaired() {
     network.walk(6, 0);
     network.walk(0, 1);
     for node in [1, 6] {
-        assert!(matches!(network.value(node, "log"), Some(Value::Log(items)) if items.len() == 90));
+        assert_matches!(network.value(node, "log"), Some(Value::Log(items)) if items.len() == 90);
     }
 }

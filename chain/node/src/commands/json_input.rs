@@ -26,14 +26,10 @@ pub(super) fn read_up_to(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 
 /// Decodes the content of a text file, as [`read_text`] does.
 pub(super) fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
-        (units, []) => char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect(),
-        _ => None,
-    };
     // JSON starts with an ASCII character, so a zero byte shows UTF-16 without a byte order mark.
-    let text: Option<String> = match bytes[..] {
-        [0xFF, 0xFE, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
-        [0xFE, 0xFF, ..] | [0, _, ..] => utf16(u16::from_be_bytes),
+    let text = match bytes[..] {
+        [0xFF, 0xFE, ..] | [_, 0, ..] => String::from_utf16le(&bytes).ok(),
+        [0xFE, 0xFF, ..] | [0, _, ..] => String::from_utf16be(&bytes).ok(),
         _ => String::from_utf8(bytes).ok(),
     };
     let text = text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "not UTF-8 or UTF-16 text"))?;

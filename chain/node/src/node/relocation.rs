@@ -5,7 +5,6 @@
 //! the leader commits the change. The link authenticates the sender, so a node can move only itself. Gossip relays
 //! the announcement, signed, to members that the node cannot reach.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,9 +114,7 @@ impl Node {
     /// Registers this node's advertised addresses in the background.
     pub(super) fn register_addresses(&mut self) {
         let (replica, advertised) = (self.replica.clone(), self.advertised.clone());
-        self.tasks.run("relocation", move || {
-            register(replica.clone(), advertised.clone()).map(Ok::<_, Infallible>)
-        });
+        self.tasks.run("relocation", move || register(replica.clone(), advertised.clone()).map(Ok::<_, !>));
     }
 }
 

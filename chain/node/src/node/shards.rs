@@ -1,6 +1,5 @@
 //! Starts a node's shards, and hands over those that it leads before it stops.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -43,10 +42,10 @@ pub(super) async fn start(
 
 pub(super) fn run(sharding: &Sharding, tasks: &mut Supervisor) {
     let Sharding { driver, placement, .. } = sharding.clone();
-    tasks.run("placement", move || placement.clone().run().map(Ok::<_, Infallible>));
+    tasks.run("placement", move || placement.clone().run().map(Ok::<_, !>));
     tasks.run("transactions", move || {
         let driver = driver.clone();
-        async move { driver.run().await }.map(Ok::<_, Infallible>)
+        async move { driver.run().await }.map(Ok::<_, !>)
     });
 }
 

@@ -2,7 +2,6 @@
 //! many restarts the node stops and names the task, so that its service manager can restart it.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
@@ -62,7 +61,7 @@ impl Supervisor {
         S: Clone + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
-        self.run(name, move || start(state.clone()).map(Ok::<_, Infallible>));
+        self.run(name, move || start(state.clone()).map(Ok::<_, !>));
     }
 
     /// Returns when a task has failed too often, with what there is to say about it.

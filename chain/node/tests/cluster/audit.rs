@@ -1,5 +1,7 @@
 //! Checkpoints and proofs that the voters sign, from every node and through the loss of one.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 use tensor_chain::audit::{Layout, Statement, TrustedKeys};
 use tensor_chain::{Height, Operation};
@@ -37,7 +39,7 @@ fn any_node_serves_proofs_that_a_quorum_of_the_voters_signed() {
         let expected = Some((Height(height), endpoint.into_bytes()));
         assert_eq!(value, Statement::Value { key: "app/k".into(), value: expected });
         let write = node.wait(node.client().prove_write("app/k", first)).unwrap().verify(&trusted).unwrap();
-        assert!(matches!(write, Statement::Write { operations, .. } if operations.len() == 1));
+        assert_matches!(write, Statement::Write { operations, .. } if operations.len() == 1);
         let extension = node.wait(node.client().prove_extension(old.head().size)).unwrap();
         extension.verify(old.head(), &trusted).unwrap();
     }

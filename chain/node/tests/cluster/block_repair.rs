@@ -30,7 +30,7 @@ impl Log {
         let offsets = [reader.start()].into_iter().chain(ends).map(|offset| offset as usize).collect();
         let later = dir.read_dir().unwrap().filter_map(|entry| {
             let name = entry.unwrap().file_name().into_string().unwrap();
-            let (_, offset) = name.strip_prefix("blocks-")?.strip_suffix(".log")?.split_once('-')?;
+            let (_, offset) = name.strip_circumfix("blocks-", ".log")?.split_once('-')?;
             Some((offset.parse().unwrap(), dir.join(&name)))
         });
         let mut segments: Vec<_> = [(0, path.clone())].into_iter().chain(later).collect();

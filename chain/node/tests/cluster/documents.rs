@@ -3,6 +3,7 @@
 //! Each tenant has a collection that it also drops and creates, and its own ids in a collection that all share, so its
 //! model is exact. All tenants also update one document, and race to drop, create and write a third collection.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
@@ -102,7 +103,7 @@ impl Tenant {
             (0..600).map(|number| (format!("{prefix}{number}"), NewDocument::new(&[1.0], "", Value::Null)));
         ledger.create_collection("contested", KIND).unwrap();
         if let Err(error) = ledger.put_documents("contested", documents) {
-            assert!(matches!(error.refused(), Some(Refused::NoCollection { .. })), "{error}");
+            assert_matches!(error.refused(), Some(Refused::NoCollection { .. }), "{error}");
         }
         ledger.drop_collection("contested").unwrap();
         assert_eq!(ledger.keys(&format!("_document:contested/{prefix}"), None).unwrap().keys, [""; 0]);

@@ -1,5 +1,6 @@
 //! `Ledger` gives the same answers and the same errors for a directory, a cluster and a sharded cluster.
 
+use std::assert_matches;
 use std::num::NonZeroUsize;
 
 use serde_json::json;
@@ -89,14 +90,14 @@ fn values(ledger: &Ledger) {
     let own = ledger.on_shard(first.shard);
     let trusted: TrustedKeys = own.public_keys().unwrap().key_file().unwrap().parse().unwrap();
     let proven = own.prove("k").unwrap().verify(&trusted).unwrap();
-    assert!(matches!(proven, Statement::Value { value: Some((_, value)), .. } if value == b"2"));
+    assert_matches!(proven, Statement::Value { value: Some((_, value)), .. } if value == b"2");
 
     let third = ledger.delete("k").unwrap();
     assert_eq!((ledger.get("k").unwrap(), own.height().unwrap()), (None, third.height()));
     assert_eq!(own.keys("k", Some(first.height())).unwrap().keys, ["k"]);
     assert_eq!(own.get_at("k", &State::Height(u64::MAX)).unwrap_err().kind(), Kind::Invalid);
     let heights = |limit| -> Vec<u64> {
-        ledger.history("k", 0, limit).unwrap().changes.iter().map(|timed| timed.change.height).collect()
+        ledger.history("k", 0, limit).unwrap().changes.iter().map(|change| change.height).collect()
     };
     assert_eq!(heights(None), [first.height(), second.height(), third.height()]);
     assert_eq!(heights(NonZeroUsize::new(2)), [first.height(), second.height()]);
@@ -133,12 +134,12 @@ fn vectors(ledger: &Ledger) {
     add([0.0, 2.0]).unwrap();
     let conflict = add([0.5, 2.0]).unwrap_err();
     assert_eq!(conflict.kind(), Kind::Conflict);
-    assert!(matches!(conflict.refused(), Some(Refused::AdditionConflict { with, .. }) if with == then + 1));
-    assert_eq!(add([1.0, 0.0]).unwrap().commit.merges[0].outcome, "orthogonal");
+    assert_matches!(conflict.refused(), Some(Refused::AdditionConflict { with, .. }) if with == then + 1);
+    assert_eq!(add([1.0, 0.0]).unwrap().merges[0].outcome, "orthogonal");
     assert_eq!(ledger.get_vector("{v}/sum", None).unwrap(), Some(vec![1.0, 2.0]));
     assert_eq!(ledger.get_vector("{v}/sum", Some(then)).unwrap(), None);
 
-    let nearest = |query: NearestQuery| ledger.nearest(&query).unwrap().results.remove(0).item.key;
+    let nearest = |query: NearestQuery| ledger.nearest(&query).unwrap().results.remove(0).key;
     assert_eq!(nearest(NearestQuery::new(&[0.0, 1.0], 1)), "{v}/sum");
     assert_eq!(nearest(NearestQuery::new(&[0.0, 1.0], 1).at(then)), "{v}/east");
 
@@ -146,7 +147,7 @@ fn vectors(ledger: &Ledger) {
     batch.embedding = Some(Vector::base64(&[0.0, -1.0]));
     let height = ledger.commit(batch, None).unwrap().height();
     let similar = ledger.similar_transactions(&DeltaQuery::new(&[0.0, -5.0], 1)).unwrap().transactions;
-    assert_eq!((similar[0].item.height, similar[0].item.score), (height, 1.0));
+    assert_eq!((similar[0].height, similar[0].score), (height, 1.0));
 }
 
 fn contract(ledger: &Ledger) {

@@ -1,5 +1,6 @@
 //! Tests of administration and monitoring.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -127,7 +128,7 @@ fn a_new_cluster_goes_on_where_a_snapshot_was_taken() {
         |key: &str| new.wait(new.client().get(key)).unwrap().value.map(|v| String::from_utf8(v).unwrap());
     assert_eq!(value("key-29").as_deref(), Some("value-29"));
     assert_eq!(value("later"), None);
-    let history = new.wait(new.client().history("key-0", 0)).unwrap();
+    let history = new.wait(new.client().history("key-0", 0, None)).unwrap();
     assert_eq!(history.changes.len(), 2);
     // The old cluster's sessions go on: what was written in one is answered as then, and not applied again.
     for (n, receipt) in receipts.iter().enumerate().skip(20) {
@@ -263,17 +264,17 @@ fn a_damaged_snapshot_makes_no_directory() {
             tensorchain(&["snapshot", "restore", &path("damaged"), "--data-dir", &path("restored")])
                 .output()
                 .unwrap();
-        (restored.status.code(), String::from_utf8_lossy(&restored.stderr).into_owned())
+        (restored.status.code(), String::from_utf8_lossy_owned(restored.stderr))
     };
     for position in (0..sound.len()).step_by(sound.len() / 40) {
         let mut flipped = sound.clone();
         flipped[position] ^= 0x20;
         let (code, says) = restore(&flipped);
-        assert!(matches!(code, Some(1 | 5 | 20)), "byte {position}: {code:?} {says}");
+        assert_matches!(code, Some(1 | 5 | 20), "byte {position}: {code:?} {says}");
         assert!(!says.contains("panicked"), "byte {position}: {says}");
     }
     for len in [0, 1, sound.len() / 2, sound.len() - 1] {
-        assert!(matches!(restore(&sound[..len]).0, Some(1 | 5)), "cut at {len}");
+        assert_matches!(restore(&sound[..len]).0, Some(1 | 5), "cut at {len}");
     }
     assert_eq!(restore(&[&sound[..], b"x"].concat()).0, Some(5), "too long");
     let left: BTreeSet<_> = dir.path().read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect();

@@ -401,7 +401,7 @@ impl Cluster {
         let output = tensorchain(args).args(["--endpoint", &self.endpoints().join(",")]).output().unwrap();
         match output.status.success() {
             true => Ok(String::from_utf8(output.stdout).unwrap()),
-            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+            false => Err(String::from_utf8_lossy_owned(output.stderr)),
         }
     }
 }

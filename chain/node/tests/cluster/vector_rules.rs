@@ -15,7 +15,7 @@ fn try_run(args: &[&str]) -> Result<Value, String> {
     let output = tensorchain(args).args(["--output", "json"]).output().unwrap();
     match output.status.success() {
         true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
-        false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+        false => Err(String::from_utf8_lossy_owned(output.stderr)),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Checks the deployment files and the runbook: configurations must load, and commands must parse.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
@@ -78,7 +79,7 @@ fn the_unit_runs_a_node_and_leaves_alone_what_a_restart_would_not_mend() {
     let unit = read("tensorchain.service");
     let setting = |name: &str| unit.lines().find_map(|line| line.strip_prefix(&format!("{name}="))).unwrap();
     let started = parse(&setting("ExecStart").replace("$NODE_ARGS", "--join TICKET"));
-    assert!(matches!(started.command, Command::Node(_)));
+    assert_matches!(started.command, Command::Node(_));
     assert_eq!(setting("Type"), "notify");
     let left_alone: Vec<u8> =
         setting("RestartPreventExitStatus").split(' ').map(|code| code.parse().unwrap()).collect();

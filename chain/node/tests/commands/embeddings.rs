@@ -1,5 +1,6 @@
 //! Embeddings as deltas: the preset of a chain that one creates, warnings, and the choice of thresholds.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -141,7 +142,7 @@ fn refused_by_a_chain(rows: &[[f32; 64]], open: usize) -> usize {
         oldest.set_before_embedding([0.0; 64]).unwrap();
         oldest.compute_delta(row).unwrap();
         if let Err(error) = chain.commit(oldest) {
-            assert!(matches!(error, ChainError::ConflictDetected { .. }), "{error}");
+            assert_matches!(error, ChainError::ConflictDetected { .. });
             refused += 1;
         }
         transactions.push_back(chain.begin().unwrap());

@@ -229,7 +229,7 @@ impl Nodes {
     /// Runs the program itself on the directory of a node: its exit code and what it says.
     pub fn start_again(&self, node: usize) -> (Option<i32>, String) {
         let output = Machine::fastest().command(&self.nodes[node].dir, None).output().unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+        (output.status.code(), String::from_utf8_lossy_owned(output.stderr))
     }
 
     /// Of the nodes that answer.

@@ -1,5 +1,6 @@
 //! Tests the client against real servers: which requests it retries, and how it reports an unknown outcome.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;
@@ -43,7 +44,7 @@ fn every_question_and_every_write() {
         assert_eq!((found.value, found.height), (Some(b"one".to_vec()), 1));
         client.cas(key, Some(b"one"), &[0xff]).await.unwrap();
         let refused = client.cas(key, None, b"x").await.unwrap_err();
-        assert!(matches!(refused.problem(), Some(Problem::ValueDiffers { .. })), "{refused}");
+        assert_matches!(refused.problem(), Some(Problem::ValueDiffers { .. }), "{refused}");
         assert_eq!(client.list("a/", None).await.unwrap().keys, [key]);
         client.delete(key).await.unwrap();
         assert_eq!(client.get(key).await.unwrap().value, None);
@@ -108,7 +109,7 @@ fn a_workspace_sees_its_beginning_and_its_own_writes_and_conflicts_are_named() {
         assert_eq!(mine.get("b").await.unwrap(), None);
         // It looked at `other`, which was written since.
         let refused = mine.commit().await.unwrap_err();
-        assert!(matches!(refused.problem(), Some(Problem::KeyConflict { key, with: 2 }) if key == "other"));
+        assert_matches!(refused.problem(), Some(Problem::KeyConflict { key, with: 2 }) if key == "other");
 
         late.put("c", "3");
         late.set_embedding(vec![0.25; 128]);
@@ -162,7 +163,7 @@ fn nodes_that_name_each_other_are_not_followed_for_ever() {
     two.solo.set_mood(Mood::Follows(peer(&one.address.to_string())));
     let client = hasty(&[one.url()]);
     let failed = runtime().block_on(client.put("k", "v")).unwrap_err();
-    assert!(matches!(failed, ClientError::Unavailable { .. }), "{failed}");
+    assert_matches!(failed, ClientError::Unavailable { .. });
     let asked = one.solo.submissions() + two.solo.submissions();
     assert!(asked < 50, "{asked} times in a second");
 }
@@ -205,7 +206,7 @@ fn a_workspace_takes_additions_but_cannot_read_their_sums() {
             deduplicate: false,
         });
         let unread = workspace.get("sum").await.unwrap_err();
-        assert!(matches!(unread.problem(), Some(Problem::InvalidRequest { .. })), "{unread}");
+        assert_matches!(unread.problem(), Some(Problem::InvalidRequest { .. }), "{unread}");
         workspace.commit().await.unwrap();
         assert_eq!(client.get_vector("sum", None).await.unwrap(), Some(vec![2.0; ones.len()]));
     });
@@ -294,7 +295,7 @@ fn a_server_that_dies_leaves_a_write_unknown_and_a_read_to_others() {
         }
     }
     let unreachable = runtime().block_on(hasty(&[nobody()]).put("k", "w")).unwrap_err();
-    assert!(matches!(unreachable, ClientError::Unavailable { .. }), "{unreachable}");
+    assert_matches!(unreachable, ClientError::Unavailable { .. });
     node.solo.set_mood(Mood::Hangs);
     let hangs = runtime().block_on(hasty(&[node.url()]).put("k", "w")).unwrap_err();
     assert!(hangs.is_unknown(), "{hangs}");

@@ -1,5 +1,6 @@
 //! Watching: every block once and in order, whatever happens to connections.
 
+use std::assert_matches;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::thread;
@@ -175,5 +176,5 @@ fn a_node_that_cannot_go_on_leaves_the_watch_to_another_and_is_an_error_where_th
     let ClientError::Unavailable { last: AttemptError::Problem { problem, .. } } = &failed else {
         panic!("{failed}")
     };
-    assert!(matches!(problem, Problem::NodeFailed { .. }), "{failed}");
+    assert_matches!(problem, Problem::NodeFailed { .. }, "{failed}");
 }

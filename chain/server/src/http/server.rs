@@ -3,7 +3,6 @@
 //! axum's `serve` sets no timeouts, so a few idle sockets could occupy a node forever. Here hyper serves each
 //! connection with timeouts on the header (which covers idling), on the body, and on unread responses.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -327,7 +326,7 @@ async fn serve_connection(
         .max_buf_size(BUFFER_BYTES.max(config.max_header_bytes))
         .max_headers(MAX_HEADERS)
         .max_header_size(config.max_header_bytes);
-    let answers = service_fn(|request| router.answer(request).map(Ok::<_, Infallible>));
+    let answers = service_fn(|request| router.answer(request).map(Ok::<_, !>));
     let served = {
         let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(&mut stream), answers));
         tokio::select! {

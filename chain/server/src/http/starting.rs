@@ -1,7 +1,6 @@
 //! Answers on the API's port while the node opens its data, which can take minutes. A liveness probe that got no answer
 //! would have the node killed, at every start.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,7 +53,7 @@ async fn answer_once(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     }
 }
 
-async fn answer(request: Request<Incoming>) -> Result<Response, Infallible> {
+async fn answer(request: Request<Incoming>) -> Result<Response, !> {
     Ok(match request.uri().path() {
         "/livez" if request.method().is_safe() => health::live().await.into_response(),
         _ => cannot_follow("this node is starting: it is still opening its data"),

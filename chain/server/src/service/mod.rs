@@ -18,6 +18,7 @@ pub(crate) mod threads;
 pub(crate) mod user;
 
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
@@ -296,7 +297,7 @@ impl Service {
         let chain = self.upstream.chain();
         let span = tracing::Span::current();
         let limits = ReadLimits::new(max_bytes);
-        let waiting = CancelOnDrop(limits.clone());
+        let waiting = DropGuard::new(limits.clone(), |limits| limits.cancel());
         let work = threads::spawn_blocking(move || {
             let answer = span.in_scope(|| limits.run(|| question(&chain)));
             drop(turn);
@@ -305,7 +306,7 @@ impl Service {
         let too_much = |what: String| invalid("request", format!("{what}: ask for fewer results or blocks"));
         let answer = tokio::time::timeout(QUERY_TIMEOUT, work).await;
         let answer = answer.map_err(|_| too_much(format!("it was stopped after {QUERY_TIMEOUT:?}")))?;
-        if waiting.0.is_exceeded() {
+        if waiting.is_exceeded() {
             return Err(too_much(format!("its result needs more than {} MiB", max_bytes >> 20)));
         }
         Ok(answer.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?)
@@ -313,14 +314,6 @@ impl Service {
 }
 
 type AnyAnswer = Box<dyn std::any::Any + Send>;
-
-struct CancelOnDrop(ReadLimits);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.cancel();
-    }
-}
 
 impl fmt::Debug for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,7 +1,6 @@
 //! One transaction, from its split to its outcome.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
 use futures_util::future::FutureExt;
 use tensor_chain::Rejection;
@@ -169,7 +168,7 @@ impl Driver {
     }
 
     /// Keeps recovery from aborting a transaction that is only slow.
-    async fn send_heartbeats(&self, tx: &Tx) -> Infallible {
+    async fn send_heartbeats(&self, tx: &Tx) -> ! {
         let lease = self.0.config.lease;
         loop {
             sleep(lease / 4).await;

@@ -4,8 +4,6 @@
 //! the same cycle choose the same victim. The shards report at different moments, so a cycle may already be broken;
 //! that costs a needless restart at worst, because a victim that has committed stays committed.
 
-use std::convert::Infallible;
-
 use futures_util::future::join_all;
 use tensor_chain::replicated::two_phase::{AbortCause, Decision, Tx, TxId};
 use tensor_chain::verdict::Refusal;
@@ -20,7 +18,7 @@ const MAX_INTERVALS: u32 = 16;
 impl Driver {
     /// Asks for searches while a transaction waits, less and less often: a search costs a read in every shard, and
     /// a new cycle is found for the waiter that closes it.
-    pub(super) async fn suspect_deadlock(&self) -> Infallible {
+    pub(super) async fn suspect_deadlock(&self) -> ! {
         let mut intervals = 1;
         loop {
             sleep(self.0.config.deadlock_interval.saturating_mul(intervals)).await;

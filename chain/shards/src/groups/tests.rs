@@ -1,5 +1,6 @@
 //! Two nodes over TCP, and two shards. The first node is the only voter of both, so the second forwards everything.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::pin::pin;
 
@@ -114,7 +115,7 @@ async fn prepare(node: &Node, name: &str, value: &str) -> Step {
     let tx = Tx::new(TxId([1; 16]), [0, 1], tensor_chain::Clock::now_ms(&tensor_chain::SystemClock));
     let step = Step::Prepare { tx: tx.clone(), part: Part::Write(put(name, value)) };
     let outcome = node.shards.propose(1, step).await;
-    assert!(matches!(outcome, Ok(StepOutcome::Prepared { .. })), "{outcome:?}");
+    assert_matches!(outcome, Ok(StepOutcome::Prepared { .. }));
     Step::Finish { tx, decision: Decision::Commit { votes: [0, 1].into() } }
 }
 
@@ -138,9 +139,7 @@ async fn a_node_without_a_replica_writes_once_reads_and_waits_for_locks() {
     let mut status = shard.watch();
     let was_refused = pin!(status.until(|status| status.applied > before));
     assert!(matches!(select(&mut writing, was_refused).await, Either::Right(_)));
-    assert!(
-        matches!(other.shards.propose(1, finish).await, Ok(StepOutcome::Ended(end)) if end.is_committed())
-    );
+    assert_matches!(other.shards.propose(1, finish).await, Ok(StepOutcome::Ended(end)) if end.is_committed());
     assert!(writing.await.unwrap().iter().all(Result::is_ok));
     assert_eq!(other.shards.read(&key("a")).await, Ok(Some("third".into())));
 }
@@ -218,14 +217,11 @@ async fn a_shard_survives_a_restart_moves_to_another_node_and_is_deleted() {
     // The sole voter that is left may take over before the old leader learns of the commit. The write below needs it to
     // be alone, and so shows that the removal has happened.
     let removal = old.remove(host.peer.node).await;
-    assert!(matches!(removal, Ok(()) | Err(AdminError::Unknown)), "{removal:?}");
+    assert_matches!(removal, Ok(()) | Err(AdminError::Unknown));
     host.shards.delete(1).await.unwrap();
     assert!(shards_in(&host.machine.dir.path().join("data")).unwrap().is_empty());
-    assert!(
-        matches!(host.shards.open(1).await, Err(HostError::NotReady(1))),
-        "the old replica is still held"
-    );
-    assert!(matches!(host.shards.delete(0).await, Err(HostError::Number(0))));
+    assert_matches!(host.shards.open(1).await, Err(HostError::NotReady(1)), "the old replica is still held");
+    assert_matches!(host.shards.delete(0).await, Err(HostError::Number(0)));
 
     timeout(DEADLINE, new.watch().until(|status| status.leads())).await.unwrap();
     submit(&host, put("b", "moved"), None).await.unwrap();

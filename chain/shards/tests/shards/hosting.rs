@@ -1,5 +1,6 @@
 //! Starting and deleting a node's replicas.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::{Arc, mpsc};
 use std::thread::{self, ThreadId};
@@ -65,6 +66,6 @@ async fn a_missing_replica_is_lost_only_if_this_node_has_not_deleted_it() {
     shards.shutdown().await.unwrap();
 
     fs::remove_dir_all(shard_dir(dir.path(), 2)).unwrap();
-    assert!(matches!(start().await, Err(HostError::Lost { shard: 2, .. })));
+    assert_matches!(start().await, Err(HostError::Lost { shard: 2, .. }));
     root.replica().shutdown().await.unwrap();
 }

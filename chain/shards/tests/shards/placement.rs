@@ -1,5 +1,6 @@
 //! Creating shards, and moving their replicas as nodes come and go.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use tensor_chain::{Changeset, NodeId, Operation};
@@ -125,7 +126,7 @@ async fn only_a_new_cluster_gets_shards_and_only_once() {
     put(node, "key").await;
     assert_eq!(node.placement.create(2).await, Err(PlacementError::InUse));
     let status = node.placement.status().await;
-    assert!(matches!(&status[..], [only] if only.settled && only.bytes > Some(0)), "{status:?}");
+    assert_matches!(&status[..], [only] if only.settled && only.bytes > Some(0), "{status:?}");
     plain.shutdown().await;
 
     let mut sharded = Cluster::of(2, DriverConfig::default()).await;

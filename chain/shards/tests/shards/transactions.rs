@@ -1,5 +1,6 @@
 //! Commits across shards, their locks, their recovery, and cuts.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -64,12 +65,12 @@ impl Node {
     /// Prepares a part as a driver would that crashes afterwards.
     async fn prepare(&self, shard: ShardId, tx: &Tx, part: Part) {
         let outcome = self.shards.propose(shard, Step::Prepare { tx: tx.clone(), part }).await;
-        assert!(matches!(outcome, Ok(StepOutcome::Prepared { .. })), "{outcome:?}");
+        assert_matches!(outcome, Ok(StepOutcome::Prepared { .. }));
     }
 
     async fn decide(&self, tx: &Tx, decision: Decision) {
         let outcome = self.shards.propose(tx.decider(), Step::Decide { tx: tx.clone(), decision }).await;
-        assert!(matches!(outcome, Ok(StepOutcome::Ended(_))), "{outcome:?}");
+        assert_matches!(outcome, Ok(StepOutcome::Ended(_)));
     }
 
     async fn until_nothing_is_pending(&self) {
@@ -153,7 +154,7 @@ async fn a_contract_reaches_every_shard_and_merges_keep_their_order() {
         .unwrap();
     let installed = node.commit(writes([contract.to_operation().into()])).await.unwrap();
     assert_eq!(installed.participants, [0, 1, 2].into());
-    assert!(matches!(refusal(node.commit(writes([add(1, 1.0), add(2, 9.0)])).await), Refusal::Contract(_)));
+    assert_matches!(refusal(node.commit(writes([add(1, 1.0), add(2, 9.0)])).await), Refusal::Contract(_));
 
     let mut additions = writes([add(2, 1.0), add(1, 1.0)]);
     additions.begin = Some(node.driver.begin().await.unwrap());
@@ -248,7 +249,7 @@ async fn a_deadlock_that_forms_anyway_restarts_the_victim_of_the_policy() {
     let (result, ()) = tokio::join!(node.commit(writes(keys.iter().map(|key| put(key, "winner")))), async {
         until("the winner has shard 0", async || node.driver.statistics().prepared == 2).await;
         let step = Step::Prepare { tx: victim.clone(), part: part(&keys[0], "victim") };
-        assert!(matches!(node.shards.propose(0, step).await, Ok(StepOutcome::Blocked { .. })));
+        assert_matches!(node.shards.propose(0, step).await, Ok(StepOutcome::Blocked { .. }));
     });
     result.unwrap();
     assert!(node.replica(0).replicated().ended(victim.id).unwrap().unwrap().outcome.is_restart());

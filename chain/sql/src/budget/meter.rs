@@ -2,6 +2,7 @@
 //! tasks move to another thread, and stops when its statement is cancelled or times out.
 
 use std::cell::{Cell, RefCell};
+use std::mem::DropGuard;
 use std::pin::pin;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, LazyLock};
@@ -46,18 +47,13 @@ struct Meter {
 
 /// Runs `work` under a meter, or under the one that is already there.
 pub(super) fn run<T>(alarm: Option<Alarm>, kept: &mut Reservation, work: impl FnOnce() -> T) -> T {
-    struct Remove<'k>(&'k mut Reservation);
-    impl Drop for Remove<'_> {
-        fn drop(&mut self) {
-            *self.0 = METER.take().map(|meter| meter.kept).unwrap_or_default();
-        }
-    }
     if METER.with_borrow(Option::is_some) {
         return work();
     }
     METER.set(Some(Meter { alarm, kept: std::mem::take(kept), turn: None, has_moved: false }));
     STEPS_LEFT.set(SHORT_STEPS);
-    let _remove = Remove(kept);
+    let _remove =
+        DropGuard::new(kept, |kept| *kept = METER.take().map(|meter| meter.kept).unwrap_or_default());
     work()
 }
 

@@ -140,7 +140,7 @@ impl WireType {
         };
         Ok(match self.name {
             "date" => value.to_string().split(' ').next().into(),
-            "timestamp" => value.to_string().strip_suffix("+00").unwrap_or(&value.to_string()).into(),
+            "timestamp" => value.to_string().trim_suffix("+00").into(),
             "uuid" => uuid(&value.to_string())?,
             _ => value,
         })

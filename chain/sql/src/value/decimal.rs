@@ -51,7 +51,7 @@ pub(crate) fn near_float(text: &str) -> Result<Value> {
 pub(crate) fn digits(text: &str) -> Result<String> {
     let text = text.trim_ascii();
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let unsigned = mantissa.strip_prefix(['+', '-']).unwrap_or(mantissa);
+    let unsigned = mantissa.trim_prefix(['+', '-']);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let all = [whole, fraction].concat();
     let exponent = exponent

@@ -188,7 +188,7 @@ fn timestamp(text: &str) -> Option<i64> {
 }
 
 fn components(text: &str) -> Option<Vec<f32>> {
-    match text.strip_prefix('[')?.strip_suffix(']')?.trim_ascii() {
+    match text.strip_circumfix('[', ']')?.trim_ascii() {
         "" => Some(Vec::new()),
         list => list.split(',').map(|component| component.trim_ascii().parse().ok()).collect(),
     }
@@ -204,7 +204,7 @@ fn array(text: &str, element: Type) -> Result<Option<Value>> {
 
 /// The elements of a one-dimensional array, without their quotes. It stops once there are too many.
 fn elements(text: &str) -> Option<Vec<Option<String>>> {
-    let mut rest = text.strip_prefix('{')?.strip_suffix('}')?.trim_ascii_start();
+    let mut rest = text.strip_circumfix('{', '}')?.trim_ascii_start();
     let mut elements = Vec::new();
     while !rest.is_empty() && elements.len() <= MAX_ELEMENTS {
         if !elements.is_empty() {

@@ -47,7 +47,7 @@ pub(super) fn is_newer(dir: &Path) -> bool {
 fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 fn newer_version(text: &str) -> Option<u32> {

@@ -11,7 +11,6 @@
 //! vote      term (u64) · node (32 bytes) · committed (u8)
 //! ```
 
-use std::convert::Infallible;
 use std::io::{self, Read, Write};
 
 use openraft::vote::RaftLeaderId;
@@ -129,7 +128,7 @@ struct WriterFlavor<W>(W);
 impl<W: Write> Flavor for WriterFlavor<W> {
     type Output = W;
     type PushError = io::Error;
-    type FinalizeError = Infallible;
+    type FinalizeError = !;
 
     fn try_extend(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.0.write_all(bytes)
@@ -139,7 +138,7 @@ impl<W: Write> Flavor for WriterFlavor<W> {
         self.0.write_all(&[byte])
     }
 
-    fn finalize(self) -> Result<W, Infallible> {
+    fn finalize(self) -> Result<W, !> {
         Ok(self.0)
     }
 }

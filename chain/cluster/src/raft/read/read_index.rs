@@ -152,6 +152,8 @@ fn read_error(error: RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -180,6 +182,6 @@ mod tests {
         assert!(!confirmations.confirm(leader, 7, &of_five, since).unwrap());
         // The other three have chosen a leader, which has taken writes and removed two of them.
         let outcome = confirmations.confirm(leader, 8, &[BTreeSet::from([leader, follower, third])], since);
-        assert!(matches!(outcome, Err(ReadError::NotLeader { .. })), "{outcome:?}");
+        assert_matches!(outcome, Err(ReadError::NotLeader { .. }));
     }
 }

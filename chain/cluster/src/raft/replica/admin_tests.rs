@@ -1,5 +1,6 @@
 //! Tests of membership changes interrupted by a leader failure, and of invalid peer requests.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,7 +124,7 @@ async fn a_change_that_was_left_half_done_is_finished_before_any_other() {
             true => leader.remove(other.node()).await,
             false => leader.add_learner(Peer { peer_address: "elsewhere:1".to_owned(), ..peer(other) }).await,
         };
-        assert!(matches!(asked, Err(AdminError::MembershipChangeInProgress { .. })), "{asked:?}");
+        assert_matches!(asked, Err(AdminError::MembershipChangeInProgress { .. }));
         let removed = leader.node();
         let status = until(other, |status| {
             status.members.len() == 3 && status.leader.as_ref().is_some_and(|leader| leader.node != removed)

@@ -2,7 +2,6 @@
 //!
 //! Every type of openraft is sent in its [`wire`] form.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -152,9 +151,7 @@ impl<'de> Deserialize<'de> for ChunkBytes {
 }
 
 /// Encodes a frame in two passes, the first of which only counts: nothing is copied while the bytes are collected.
-pub(in crate::raft) fn encode(
-    message: &impl Serialize,
-) -> Result<Bytes, postcard::SerializerError<Infallible, Infallible>> {
+pub(in crate::raft) fn encode(message: &impl Serialize) -> Result<Bytes, postcard::SerializerError<!, !>> {
     let len = postcard::serialized_size(message)?;
     postcard::serialize_with_flavor(message, Vec::with_capacity(len)).map(Bytes::from)
 }
@@ -166,6 +163,7 @@ pub(in crate::raft) fn decode<M: DeserializeOwned>(frame: &[u8]) -> Option<M> {
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use proptest::prelude::*;
     use tensor_tests::allocation::peak_bytes;

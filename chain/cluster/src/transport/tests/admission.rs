@@ -1,5 +1,7 @@
 //! Tests of which peers each end accepts.
 
+use std::assert_matches;
+
 use rustls::{ClientConfig, RootCertStore};
 use tensor_chain::encoding::Encode;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -71,7 +73,7 @@ async fn who_leaves_the_cluster_loses_its_connections() {
     let call = tokio::spawn(a.transport.call(&b.peer, Channel::Urgent, Bytes::from("hello")));
     soon(watched.until(1)).await;
     b.known.set([]);
-    assert!(matches!(soon(call).await.unwrap(), Err(LinkError::Lost { .. })));
+    assert_matches!(soon(call).await.unwrap(), Err(LinkError::Lost { .. }));
     soon(watched.until(0)).await;
 }
 

@@ -1,5 +1,6 @@
 //! Tests of one connection against a peer that violates the protocol or uses its limits in full.
 
+use std::assert_matches;
 use std::pin::pin;
 
 use bytes::BytesMut;
@@ -235,7 +236,7 @@ async fn who_takes_nothing_is_cut_off() {
     let rogue = Rogue::face_with(Role::Dialler, hasty);
     let mut stream = rogue.connection.open(Exchange::Stream).unwrap();
     soon(stream.sender.send(noise(1 << 20, 1))).await.unwrap();
-    assert!(matches!(soon(rogue.running).await.unwrap(), ConnectionError::Stalled { ms: 20 }));
+    assert_matches!(soon(rogue.running).await.unwrap(), ConnectionError::Stalled { ms: 20 });
 }
 
 #[tokio::test]
@@ -252,7 +253,7 @@ async fn who_takes_nothing_does_not_hold_up_a_shutdown() {
     let mut stream = rogue.connection.open(Exchange::Stream).unwrap();
     soon(stream.sender.send(noise(1 << 20, 1))).await.unwrap();
     rogue.closing.cancel();
-    assert!(matches!(soon(rogue.running).await.unwrap(), ConnectionError::ShutDown));
+    assert_matches!(soon(rogue.running).await.unwrap(), ConnectionError::ShutDown);
 }
 
 #[tokio::test]
@@ -269,7 +270,7 @@ async fn both_halves_learn_how_it_ended() {
     assert_eq!(reset.receiver.recv().await, Err(StreamError::Reset(overloaded)));
 
     drop(rogue.io);
-    assert!(matches!(soon(rogue.running).await.unwrap(), ConnectionError::Closed));
+    assert_matches!(soon(rogue.running).await.unwrap(), ConnectionError::Closed);
     assert_eq!(cut.sender.send("x").await, Err(StreamError::Disconnected));
     assert_eq!(cut.receiver.recv().await, Err(StreamError::Disconnected));
     assert_eq!(rogue.connection.open(Exchange::Call).map(drop), Err(StreamError::Disconnected));

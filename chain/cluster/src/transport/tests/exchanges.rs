@@ -1,5 +1,6 @@
 //! Tests of calls and streams between correct peers.
 
+use std::assert_matches;
 use std::pin::pin;
 
 use futures_util::poll;
@@ -28,7 +29,7 @@ async fn calls_are_answered_or_refused_on_both_channels() {
         let longest = noise(MAX_FRAME_BYTES, 1);
         assert_eq!(call(longest.clone()).await, Ok(longest));
         let longer = call(noise(MAX_FRAME_BYTES + 1, 1)).await;
-        assert!(matches!(longer, Err(LinkError::Unreachable { .. })), "{longer:?}");
+        assert_matches!(longer, Err(LinkError::Unreachable { .. }));
     }
 }
 
@@ -36,7 +37,7 @@ async fn calls_are_answered_or_refused_on_both_channels() {
 async fn a_node_that_has_moved_is_dialled_where_it_is() {
     let (a, b) = (Node::start(1, &[], Echo).await, Node::start(2, &[1], Echo).await);
     let nowhere = Peer { peer_address: "127.0.0.1:1".to_owned(), ..b.peer.clone() };
-    assert!(matches!(soon(a.call(&nowhere, "yes")).await, Err(LinkError::Unreachable { .. })));
+    assert_matches!(soon(a.call(&nowhere, "yes")).await, Err(LinkError::Unreachable { .. }));
     a.known.locate([(b.peer.node, b.peer.peer_address.clone())]);
     // Until the pause after the first attempt is over.
     soon(async {

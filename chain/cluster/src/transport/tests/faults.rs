@@ -1,5 +1,7 @@
 //! Tests with peers that crash, hang, flood or send garbage.
 
+use std::assert_matches;
+
 use bytes::{BufMut, BytesMut};
 use tensor_chain::encoding::Encode;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -36,9 +38,9 @@ async fn a_peer_that_is_heard_from_is_reached_at_once() {
     let a = Node::start_with(1, &[2], Echo, ANYWHERE, CLUSTER, slower).await;
     let b = Node::start(2, &[1], Echo).await;
     b.transport.shutdown().await;
-    assert!(matches!(soon(a.call(&b.peer, "hello")).await, Err(LinkError::Unreachable { .. })));
+    assert_matches!(soon(a.call(&b.peer, "hello")).await, Err(LinkError::Unreachable { .. }));
     let b = restarted(b, &[1]).await;
-    assert!(matches!(soon(a.call(&b.peer, "hello")).await, Err(LinkError::Unreachable { .. })), "pausing");
+    assert_matches!(soon(a.call(&b.peer, "hello")).await, Err(LinkError::Unreachable { .. }), "pausing");
     soon(b.call(&a.peer, "here I am")).await.unwrap();
     assert_eq!(soon(a.call(&b.peer, "hello")).await, Ok(Bytes::from("hello")));
 }
@@ -66,10 +68,7 @@ async fn a_peer_that_hangs_in_the_handshake_is_given_up() {
     let hanging = std::net::TcpListener::bind(ANYWHERE).unwrap();
     let hanging = peer(3, hanging.local_addr().unwrap());
     let answer = soon(a.call(&hanging, "hello")).await;
-    assert!(
-        matches!(&answer, Err(LinkError::Unreachable { reason, .. }) if reason.contains("50 ms")),
-        "{answer:?}"
-    );
+    assert_matches!(&answer, Err(LinkError::Unreachable { reason, .. }) if reason.contains("50 ms"));
     // And so is a caller.
     let mut silent = TcpStream::connect(&a.peer.peer_address).await.unwrap();
     assert_eq!(soon(silent.read(&mut [0])).await.unwrap(), 0);
@@ -98,7 +97,7 @@ async fn a_flood_of_silent_connections_keeps_no_peer_out() {
     }
     assert_eq!(soon(a.call(&b.peer, "hello")).await, Ok(Bytes::from("hello")));
     // The oldest had to go.
-    assert!(matches!(soon(flood[0].read(&mut [0])).await, Ok(0) | Err(_)));
+    assert_matches!(soon(flood[0].read(&mut [0])).await, Ok(0) | Err(_));
 }
 
 /// A peer with a sound key that has said hello, and will now say what a test wants.
@@ -184,5 +183,5 @@ async fn who_shuts_down_lets_go_of_everything() {
     soon(b.transport.shutdown()).await;
     assert!(b.transport.context.tasks.is_empty());
     assert!(soon(a.call(&b.peer, "hello")).await.is_err());
-    assert!(matches!(soon(b.call(&a.peer, "hello")).await, Err(LinkError::Unreachable { .. })));
+    assert_matches!(soon(b.call(&a.peer, "hello")).await, Err(LinkError::Unreachable { .. }));
 }

@@ -52,7 +52,7 @@ impl Sum {
     fn round(dim: u32, exact: &[(u32, i128)]) -> Option<Self> {
         let largest = exact.iter().map(|(_, value)| value.unsigned_abs()).max().unwrap_or(0);
         // A code has 15 bits, but not all of their values.
-        let mut shift = (u128::BITS - largest.leading_zeros()).saturating_sub(15);
+        let mut shift = largest.bit_width().saturating_sub(15);
         if shift_rounding(largest, shift) > u128::from(DeltaVector::MAX_CODE.unsigned_abs()) {
             shift += 1;
         }

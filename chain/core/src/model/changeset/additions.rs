@@ -111,6 +111,8 @@ impl Parts {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::model::addition::MAX_ADDITION_DIM;
     use crate::model::operation::{MAX_BLOCK_BYTES, MAX_KEY_BYTES};
@@ -153,6 +155,6 @@ mod tests {
             "vector of 131073 components: at most 131072 are allowed in an addition"
         );
         let too_many = error(vec![add(MAX_ADDITION_DIM); 3]);
-        assert!(matches!(too_many, ChangesetError::TooLarge { got } if got > MAX_BLOCK_BYTES));
+        assert_matches!(too_many, ChangesetError::TooLarge { got } if got > MAX_BLOCK_BYTES);
     }
 }

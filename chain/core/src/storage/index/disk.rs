@@ -325,6 +325,7 @@ fn checked<'v>(space: Keyspace, stored_key: &[u8], stored: &'v [u8]) -> Result<&
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::BTreeMap;
     use std::fs;
     use std::ops::ControlFlow;
@@ -438,7 +439,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let index = DiskIndex::open(dir.path()).unwrap();
         let mut one_key = std::iter::repeat_n((Keyspace::State, &b"k"[..], Some(&b""[..])), LONG_BATCH);
-        assert!(matches!(index.write_sorted(&mut one_key), Err(IndexError::NotSorted)));
+        assert_matches!(index.write_sorted(&mut one_key), Err(IndexError::NotSorted));
         assert!(index.write(puts(Keyspace::State, 1)).is_err());
         assert_eq!(all(&index, Keyspace::State).unwrap(), []);
     }
@@ -571,7 +572,7 @@ mod tests {
         for file in own {
             for position in sample(&file) {
                 flip(&file, position);
-                assert!(matches!(read_everything(&path), Err(IndexError::NotAsClosed)), "{}", file.display());
+                assert_matches!(read_everything(&path), Err(IndexError::NotAsClosed), "{}", file.display());
                 flip(&file, position);
             }
         }

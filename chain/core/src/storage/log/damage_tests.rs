@@ -1,5 +1,6 @@
 //! Corrupts a small log in every way and checks the error that each must produce.
 
+use std::assert_matches;
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -94,7 +95,7 @@ fn every_flipped_bit_of_a_closed_log_is_found_and_named() {
                 assert_eq!(*reason, if in_header { Damage::FrameHeader } else { Damage::Payload });
             }
         }
-        assert!(matches!(FileLog::open(dir.path()), Err(LogError::Corrupt { .. })), "bit {bit}");
+        assert_matches!(FileLog::open(dir.path()), Err(LogError::Corrupt { .. }), "bit {bit}");
         assert_eq!(log_bytes(dir.path()), flipped, "a corrupt log is left as it is");
     }
 }
@@ -115,7 +116,7 @@ fn every_flipped_bit_of_the_marker_is_found_and_named() {
     }
     for len in 0..sound.len() {
         fs::write(&path, &sound[..len]).unwrap();
-        assert!(matches!(verify(dir.path()).1, Err(LogError::Corrupt { reason: Damage::Marker, .. })));
+        assert_matches!(verify(dir.path()).1, Err(LogError::Corrupt { reason: Damage::Marker, .. }));
     }
 }
 
@@ -125,18 +126,18 @@ fn a_closed_log_of_another_length_is_corrupt() {
     let sound = log_bytes(dir.path());
     for len in 0..sound.len() {
         set_log_bytes(dir.path(), &sound[..len]);
-        assert!(matches!(verify(dir.path()).1, Err(LogError::Corrupt { .. })), "{len} bytes");
-        assert!(matches!(FileLog::open(dir.path()), Err(LogError::Corrupt { .. })), "{len} bytes");
+        assert_matches!(verify(dir.path()).1, Err(LogError::Corrupt { .. }), "{len} bytes");
+        assert_matches!(FileLog::open(dir.path()), Err(LogError::Corrupt { .. }), "{len} bytes");
     }
     // Whole blocks missing, or one too many: every block is sound, but this is not how the log was left.
     set_log_bytes(dir.path(), &sound[..offsets[3] as usize]);
     let expected = sound.len() as u64;
     let missing = Damage::Length { got: offsets[3], expected };
-    assert!(matches!(verify(dir.path()), (3, Err(LogError::Corrupt { reason, .. })) if reason == missing));
+    assert_matches!(verify(dir.path()), (3, Err(LogError::Corrupt { reason, .. })) if reason == missing);
     let added = [&sound[..], &FrameHeader::new(Height(4), b"").to_bytes(expected)].concat();
     set_log_bytes(dir.path(), &added);
     let added = Damage::Length { got: added.len() as u64, expected };
-    assert!(matches!(verify(dir.path()), (5, Err(LogError::Corrupt { reason, .. })) if reason == added));
+    assert_matches!(verify(dir.path()), (5, Err(LogError::Corrupt { reason, .. })) if reason == added);
 }
 
 /// Opens a log that ends in a torn tail: the tail must be reported, kept, and gone afterwards.
@@ -174,7 +175,7 @@ fn a_tail_torn_at_any_length_is_dropped_loudly_and_kept() {
     }
     // Inside the file header nothing can be torn: it is written whole before the log exists.
     set_log_bytes(dir.path(), &sound[..offsets[0] as usize - 1]);
-    assert!(matches!(FileLog::open(dir.path()), Err(LogError::Corrupt { reason: Damage::FileHeader, .. })));
+    assert_matches!(FileLog::open(dir.path()), Err(LogError::Corrupt { reason: Damage::FileHeader, .. }));
 }
 
 #[test]
@@ -263,9 +264,7 @@ fn a_sound_block_of_the_wrong_height_is_corruption() {
     let (sound, verdict) = verify(dir.path());
     let reason = Damage::HeightOutOfOrder { got: Height(9) };
     assert_eq!(sound, 4);
-    assert!(
-        matches!(verdict, Err(LogError::Corrupt { offset, reason: got, .. }) if got == reason && offset == offsets[4])
-    );
+    assert_matches!(verdict, Err(LogError::Corrupt { offset, reason: got, .. }) if got == reason && offset == offsets[4]);
 }
 
 #[test]
@@ -275,10 +274,8 @@ fn a_frame_is_found_across_the_pieces_of_the_search() {
         let next = FrameHeader::new(Height(5), b"").to_bytes(offsets[4] + gap as u64);
         set_log_bytes(dir.path(), &[&log_bytes(dir.path())[..], &vec![0; gap], &next].concat());
         let (_, verdict) = verify(dir.path());
-        assert!(
-            matches!(verdict, Err(LogError::Corrupt { offset, .. }) if offset == offsets[4]),
-            "gap {gap}"
-        );
+        assert_matches!(verdict, Err(LogError::Corrupt { offset, .. }) if offset == offsets[4],
+            "gap {gap}");
     }
 }
 
@@ -291,7 +288,7 @@ fn another_format_version_is_named_not_called_corrupt() {
     let crc = crc32c::crc32c(&bytes[..crc_at]).to_le_bytes();
     bytes[crc_at..crc_at + 4].copy_from_slice(&crc);
     set_log_bytes(dir.path(), &bytes);
-    assert!(matches!(verify(dir.path()).1, Err(LogError::UnknownVersion { got: 1, expected: 2, .. })));
+    assert_matches!(verify(dir.path()).1, Err(LogError::UnknownVersion { got: 1, expected: 2, .. }));
 }
 
 #[test]

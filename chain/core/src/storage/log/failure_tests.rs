@@ -1,5 +1,6 @@
 //! Tests of I/O failures: each is classified by cause, poisons the log unless it is undone, and loses no acknowledged block.
 
+use std::assert_matches;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -45,8 +46,8 @@ fn failed_append(write: Option<io::ErrorKind>, sync: Option<io::ErrorKind>) -> (
     log.writer.get_mut().unwrap().medium = std::sync::Arc::new(Failing { file, write, sync });
     let error = log.append(Height(1), &[1; 500]).unwrap_err();
 
-    assert!(matches!(log.append(Height(1), b"x"), Err(LogError::Poisoned { .. })), "nothing is retried");
-    assert!(matches!(log.close(BlockHash([7; 32])), Err(LogError::Poisoned { .. })), "no clean close");
+    assert_matches!(log.append(Height(1), b"x"), Err(LogError::Poisoned { .. }), "nothing is retried");
+    assert_matches!(log.close(BlockHash([7; 32])), Err(LogError::Poisoned { .. }), "no clean close");
     assert_eq!((log.end(), log.tip()), (end, Some(Height(0))));
     assert_eq!(log.read(first).unwrap().payload, b"first", "what was acknowledged is still there");
     drop(log);
@@ -60,7 +61,7 @@ fn a_full_medium_is_told_apart_and_leaves_no_partial_block() {
     for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
         // The truncation cannot be synced, so the log is poisoned.
         let (error, left_over) = failed_append(Some(kind), Some(kind));
-        assert!(matches!(error, LogError::NoSpace { .. }), "{error}");
+        assert_matches!(error, LogError::NoSpace { .. });
         assert_eq!(left_over, 0);
     }
 }
@@ -68,7 +69,7 @@ fn a_full_medium_is_told_apart_and_leaves_no_partial_block() {
 #[test]
 fn a_failed_write_leaves_no_partial_block() {
     let (error, left_over) = failed_append(Some(io::ErrorKind::Other), None);
-    assert!(matches!(error, LogError::Io { .. }), "{error}");
+    assert_matches!(error, LogError::Io { .. });
     assert_eq!(left_over, 0);
 }
 
@@ -76,7 +77,7 @@ fn a_failed_write_leaves_no_partial_block() {
 fn a_failed_sync_is_told_apart_even_when_the_medium_is_full() {
     for kind in [io::ErrorKind::Other, io::ErrorKind::StorageFull] {
         let (error, _) = failed_append(None, Some(kind));
-        assert!(matches!(error, LogError::Fsync { .. }), "{error}");
+        assert_matches!(error, LogError::Fsync { .. });
     }
 }
 
@@ -87,7 +88,7 @@ fn a_log_that_was_full_takes_blocks_once_there_is_room() {
     let file = OpenOptions::new().write(true).open(dir.path().join(FILE_NAME)).unwrap();
     let full = std::sync::Arc::new(Failing { file, write: Some(io::ErrorKind::StorageFull), sync: None });
     let sound = std::mem::replace(&mut log.writer.get_mut().unwrap().medium, full);
-    assert!(matches!(log.append(Height(0), &[1; 500]), Err(LogError::NoSpace { .. })));
+    assert_matches!(log.append(Height(0), &[1; 500]), Err(LogError::NoSpace { .. }));
 
     log.writer.get_mut().unwrap().medium = sound;
     let offset = log.append(Height(0), b"short").unwrap();

@@ -445,6 +445,7 @@ impl BlockLog for FileLog {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -463,7 +464,7 @@ mod tests {
             assert_eq!(log.read_part(offset, 0..u32::from(height)).unwrap(), vec![height; height.into()]);
             let beyond = u32::from(height) * 100 + 1;
             for range in [0..beyond, beyond..beyond + 1, Range { start: 2, end: 1 }, 0..u32::MAX] {
-                assert!(matches!(log.read_part(offset, range), Err(LogError::NoSuchOffset { .. })));
+                assert_matches!(log.read_part(offset, range), Err(LogError::NoSuchOffset { .. }));
             }
         }
         assert!(log.read_part(u64::MAX, 0..1).is_err() && log.read_part(0, 0..1).is_err());
@@ -477,9 +478,9 @@ mod tests {
             assert_eq!(frame.payload, vec![height; 100 * usize::from(height)]);
         }
         log.append(Height(20), b"next").unwrap();
-        assert!(matches!(log.append(Height(20), b"again"), Err(LogError::HeightOutOfOrder { .. })));
-        assert!(matches!(log.read(0), Err(LogError::NoSuchOffset { .. })));
-        assert!(matches!(log.read(log.end()), Err(LogError::NoSuchOffset { .. })));
+        assert_matches!(log.append(Height(20), b"again"), Err(LogError::HeightOutOfOrder { .. }));
+        assert_matches!(log.read(0), Err(LogError::NoSuchOffset { .. }));
+        assert_matches!(log.read(log.end()), Err(LogError::NoSuchOffset { .. }));
     }
 
     #[test]
@@ -492,7 +493,7 @@ mod tests {
         FileLog::create_with(copy.path(), log.params(), Scan::new(&log, log.start())).unwrap();
         let bytes = |dir: &Path| fs::read(dir.join(FILE_NAME)).unwrap();
         assert_eq!(bytes(dir.path()), bytes(copy.path()));
-        assert!(matches!(FileLog::create(copy.path(), b""), Err(LogError::Io { .. })), "nothing is replaced");
+        assert_matches!(FileLog::create(copy.path(), b""), Err(LogError::Io { .. }), "nothing is replaced");
     }
 
     #[test]

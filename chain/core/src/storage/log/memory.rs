@@ -97,6 +97,8 @@ impl BlockLog for MemoryLog {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::storage::log::Scan;
 
@@ -114,16 +116,16 @@ mod tests {
         let heights: Vec<u64> = Scan::new(&log, log.start()).map(|frame| frame.unwrap().height.0).collect();
         assert_eq!(heights, [0, 1, 2, 3, 4]);
         assert_eq!(Scan::new(&log, 3).count(), 2);
-        assert!(matches!(log.read(5), Err(LogError::NoSuchOffset { offset: 5 })));
+        assert_matches!(log.read(5), Err(LogError::NoSuchOffset { offset: 5 }));
     }
 
     #[test]
     fn what_does_not_fit_is_refused_and_changes_nothing() {
         let log = MemoryLog::new(Vec::new());
         let gap = log.append(Height(1), &[]);
-        assert!(matches!(gap, Err(LogError::HeightOutOfOrder { got: Height(1), expected: Height(0) })));
+        assert_matches!(gap, Err(LogError::HeightOutOfOrder { got: Height(1), expected: Height(0) }));
         let huge = log.append(Height(0), &vec![0; MAX_PAYLOAD_BYTES + 1]);
-        assert!(matches!(huge, Err(LogError::PayloadTooLarge { .. })));
+        assert_matches!(huge, Err(LogError::PayloadTooLarge { .. }));
         assert_eq!(log.tip(), None);
     }
 }

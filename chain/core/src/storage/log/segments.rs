@@ -65,7 +65,7 @@ pub(super) fn names_in(dir: &Path) -> Result<impl Iterator<Item = String>, LogEr
 /// Every segment of a directory, in no order. A missing `blocks.log` counts as an empty one.
 pub(super) fn segments_in(dir: &Path) -> Result<Vec<Segment>, LogError> {
     let place = |name: String| {
-        let (height, offset) = name.strip_prefix("blocks-")?.strip_suffix(".log")?.split_once('-')?;
+        let (height, offset) = name.strip_circumfix("blocks-", ".log")?.split_once('-')?;
         let (height, offset) = (Height(height.parse().ok()?), offset.parse().ok()?);
         (path_in(dir, height, offset) == dir.join(&name)).then_some((height, offset))
     };

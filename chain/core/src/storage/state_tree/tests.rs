@@ -1,5 +1,6 @@
 //! Tests the tree against a naive reference implementation, and proofs against tampering.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -282,7 +283,7 @@ fn a_missing_or_unreadable_or_other_page_is_named() {
         index.write(vec![op]).unwrap();
         let everything = changesets(&crowded_keys().iter().map(|key| (key.clone(), None)).collect());
         let error = StateTree::saved_in(&index).unwrap().apply(&index, Height(2), &everything).unwrap_err();
-        assert!(matches!(error, IndexError::Corrupt { space: Keyspace::Tree, key: named } if named == key));
+        assert_matches!(error, IndexError::Corrupt { space: Keyspace::Tree, key: named } if named == key);
     }
 }
 

@@ -327,6 +327,8 @@ pub(crate) fn delete(key: &str) -> IndexOp {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::model::changeset::Changeset;
     use crate::storage::index::MemoryIndex;
@@ -402,7 +404,7 @@ mod tests {
             written(vec![put("short", longest_here.clone()), put("long", vec![1; MOST_BYTES_HERE + 1])]);
         let state = State { index: &index, blocks: &log(&[]) };
         assert_eq!(state.get("short").unwrap().unwrap().value.bytes, longest_here);
-        assert!(matches!(state.get("long"), Err(StoreError::Log(_))));
+        assert_matches!(state.get("long"), Err(StoreError::Log(_)));
     }
 
     #[test]
@@ -411,7 +413,7 @@ mod tests {
         let last = payload.len() - 2; // behind it is only that there is no delta
         payload[last] ^= 2;
         let found = State { index: &index, blocks: &log(&payload) }.get("k");
-        assert!(matches!(found, Err(StoreError::Value { key, height: HEIGHT }) if key == "k"));
+        assert_matches!(found, Err(StoreError::Value { key, height: HEIGHT }) if key == "k");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Additions in blocks: the stored format, replay and proofs.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use tensor_chain::addition::Addition;
@@ -68,10 +69,7 @@ fn replay_refuses_a_result_that_it_does_not_compute() {
         block.header.tx_root = block.compute_tx_root();
         assert!(block.is_signed(CHAIN), "the signature covers only the request");
         let error = fixed_chain().append_block(&block).unwrap_err();
-        assert!(
-            matches!(error, ChainError::ValidationFailed { fault: BlockFault::TxRoot { .. }, .. }),
-            "{error}"
-        );
+        assert_matches!(error, ChainError::ValidationFailed { fault: BlockFault::TxRoot { .. }, .. });
     }
 }
 

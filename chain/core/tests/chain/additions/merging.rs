@@ -1,5 +1,7 @@
 //! How an addition with a begin height is classified against the writes since.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use tensor_chain::addition::{Addition, Fault, Merge};
 use tensor_chain::verdict::Refusal;
@@ -61,13 +63,10 @@ fn only_accepted_additions_to_the_key_since_the_begin_height_count() {
     let fails = changeset(Some(1), [add(&FIRST).into(), Addition::new("other", delta(&[1.0])).into()]);
     let outcomes =
         commit_all(&chain, &[fails, since(1, add(&larger)), changeset(None, [add(&FIRST).into()])]);
-    assert!(matches!(outcomes[0], Err(Refusal::Addition(Fault::Dimension { .. }))));
+    assert_matches!(outcomes[0], Err(Refusal::Addition(Fault::Dimension { .. })));
     assert_eq!([name(&outcomes[1]), name(&outcomes[2])], ["applied"; 2]);
     let refused = commit(&chain, since(0, add(&[30.0, 10.0, 0.0, 0.0])));
-    assert!(
-        matches!(refused, Err(Refusal::Addition(Fault::Conflict { with: Height(1), .. }))),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(Refusal::Addition(Fault::Conflict { with: Height(1), .. })));
 }
 
 #[test]
@@ -131,7 +130,7 @@ fn the_whole_window_counts_also_after_reopening() {
         chain.close().unwrap();
     }
     source.delete("other").unwrap();
-    assert!(matches!(commit(&source, duplicate()), Err(Refusal::Rejected(Rejection::BeginTooOld { .. }))));
+    assert_matches!(commit(&source, duplicate()), Err(Refusal::Rejected(Rejection::BeginTooOld { .. })));
 }
 
 proptest! {

@@ -3,6 +3,7 @@
 mod blocks;
 mod merging;
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::thread;
 
@@ -99,10 +100,10 @@ fn what_cannot_be_added_refuses_the_whole_changeset() {
     chain.auto_commit(embed(&[2e9])).unwrap();
     assert_eq!(refused(&[1.0, 1.0]), Fault::Dimension { key: key(), got: 2, expected: 1 }.into());
     assert_eq!(refused(&[2e9]), Fault::Overflow { key: key() }.into());
-    assert!(matches!(
+    assert_matches!(
         chain.add(CODEBOOK_KEY, delta(&[1.0])).map_err(refusal),
         Err(Refusal::Rejected(Rejection::Codebook(_)))
-    ));
+    );
     assert_eq!((chain.height(), chain.get("other").unwrap()), (Height(2), None));
 }
 
@@ -136,7 +137,7 @@ fn older_calls_report_a_conflict_of_additions_as_a_conflict() {
     let chain = chain();
     chain.add(KEY, delta(&[1.0, 0.0])).unwrap();
     let error = chain.commit_changeset(since(0, add(&[3.0, 0.0]))).unwrap_err();
-    assert!(matches!(error, ChainError::ConflictDetected { .. }), "{error}");
+    assert_matches!(error, ChainError::ConflictDetected { .. });
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The stored contract: its format, who may replace it, and that reopening and verifying enforce it.
 
+use std::assert_matches;
+
 use tensor_chain::contract::{CONTRACT_KEY, Contract, ContractError, MAX_RULES, RecordFault};
 use tensor_chain::{BlockFault, ChainError, Height, TensorStore, VerifyDepth, verify_dir};
 
@@ -72,7 +74,7 @@ fn invalid_rules_cannot_be_made() {
         Shape::CodebookBall { radius: decimal("-1") },
         Shape::Reconstruction { max_error: decimal("1.5") },
     ] {
-        assert!(matches!(make("r", shape.clone()), Err(ContractError::Invalid(_))), "{shape}");
+        assert_matches!(make("r", shape.clone()), Err(ContractError::Invalid(_)), "{shape}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! The counters of the fast path, and checking rules against the history.
 
+use std::assert_matches;
+
 use tensor_chain::{ChainError, Height};
 
 use super::*;
@@ -45,6 +47,6 @@ fn a_check_reports_what_each_rule_would_have_refused() {
     assert_eq!(later.findings, report.findings[..1], "the first step starts before the range");
     assert_eq!(later.refused, 3);
     let above = chain.check_history(&rules, Height(0), Height(5), 1);
-    assert!(matches!(above, Err(ChainError::BlockNotFound(Height(5)))));
+    assert_matches!(above, Err(ChainError::BlockNotFound(Height(5))));
     assert_eq!((chain.height(), chain.contract_stats().unwrap().checks), (Height(4), 0));
 }

@@ -1,5 +1,7 @@
 //! Tests that the locks of a prepared transaction block every write that could invalidate it.
 
+use std::assert_matches;
+
 use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
 use tensor_chain::replicated::RESTARTS;
@@ -76,7 +78,7 @@ fn a_similar_delta_waits_and_a_commit_outlasts_the_begin_window() {
     assert_eq!(shard.prepare(&tx(3), Part::Write(with_delta(Some(0), "d", &y))), YES);
     shard.commit(&tx(1));
     let similar = conflict(shard.prepare(&tx(2), Part::Write(with_delta(Some(0), "b", &x))));
-    assert!(matches!(similar, ConflictCause::Delta { .. }), "{similar:?}");
+    assert_matches!(similar, ConflictCause::Delta { .. });
 
     // An auto-commit never conflicts, so its delta does not wait.
     for _ in 0..BEGIN_WINDOW {
@@ -105,7 +107,7 @@ fn a_new_contract_needs_the_whole_shard_and_is_not_starved() {
     assert_eq!(shard.write(single(put("other", ""))), locked(None));
     shard.commit(&tx(2));
     let broken = shard.prepare(&tx(4), long(50.0));
-    assert!(matches!(broken, StepOutcome::Ended(Outcome::Aborted(Refusal::Contract(_)))), "{broken:?}");
+    assert_matches!(broken, StepOutcome::Ended(Outcome::Aborted(Refusal::Contract(_))));
 
     assert_eq!(shard.prepare(&tx(5), Part::Exclusive), YES);
     assert_eq!(shard.prepare(&later, writes("other", "")), blocked_by(5));

@@ -4,6 +4,7 @@ mod locks;
 mod sessions;
 mod stored;
 
+use std::assert_matches;
 use std::cell::Cell;
 
 use tensor_chain::encoding::{Decode, Encode};
@@ -177,7 +178,7 @@ fn a_no_vote_is_final_even_when_the_condition_holds_later() {
     let shard = Shard::new(1);
     let update = || Part::Write(single(Operation::Update { key: "k".to_owned(), data: Vec::new() }));
     let refused = shard.prepare(&tx(1), update());
-    assert!(matches!(refused, StepOutcome::Ended(Outcome::Aborted(Refusal::Rejected(_)))), "{refused:?}");
+    assert_matches!(refused, StepOutcome::Ended(Outcome::Aborted(Refusal::Rejected(_))));
     assert_eq!(shard.write(single(put("k", "now"))), None);
     assert_eq!(shard.prepare(&tx(1), update()), refused);
 }
@@ -202,10 +203,8 @@ fn a_step_that_breaks_the_protocol_changes_nothing() {
         (other.prepare(&tx(3), Part::Read { begin: None, keys: [String::new()].into() }), "key"),
         (other.step(Step::Forget { ids: vec![tx(1).id; MAX_FORGOTTEN + 1] }), "at most"),
     ] {
-        assert!(
-            matches!(&outcome, StepOutcome::Invalid(text) if text.contains(fault)),
-            "{fault}: {outcome:?}"
-        );
+        assert_matches!(&outcome, StepOutcome::Invalid(text) if text.contains(fault),
+            "{fault}: {outcome:?}");
     }
     assert_eq!([&decider, &other].map(|shard| shard.node.shard_status()), before);
 }
@@ -250,7 +249,7 @@ fn ended_transactions_are_listed_in_pages_and_a_forgotten_one_cannot_run_again()
 fn a_prepared_write_is_in_no_proof_until_it_commits() {
     let (shard, tx) = (Shard::new(1), Tx::new(TxId([1; 16]), [0, 1], 1));
     let prepared = shard.prepare(&tx, Part::Write(Changeset::single(put("k", "v")).unwrap()));
-    assert!(matches!(prepared, StepOutcome::Prepared { .. }));
+    assert_matches!(prepared, StepOutcome::Prepared { .. });
     let chain = shard.node.chain();
     let proven = || {
         let proof = chain.prove("k").unwrap();

@@ -1,5 +1,7 @@
 //! One session on every shard, and transactions that are applied once in it.
 
+use std::assert_matches;
+
 use tensor_chain::replicated::WriteOutcome;
 
 use super::*;
@@ -33,7 +35,7 @@ fn ids_ascend_whatever_the_offsets_and_only_other_shards_adopt_them() {
     };
     assert_eq!(write(&first, ids[3] + 1), WriteOutcome::SessionExpired);
     let adopted = write(&second, ids[0]);
-    assert!(matches!(adopted, WriteOutcome::Committed { .. }), "{adopted:?}");
+    assert_matches!(adopted, WriteOutcome::Committed { .. });
     assert_eq!(write(&second, ids[0]), adopted);
 }
 

@@ -1,5 +1,7 @@
 //! What each type does, by example.
 
+use std::assert_matches;
+
 use tensor_chain::encoding::{Decode, Encode};
 
 use super::Operation::{Add, Append, Delete, Resolve, Set};
@@ -164,7 +166,7 @@ fn bad_writes_are_refused_with_their_cause() {
     assert!(check_key("").is_err() && check_key(&"k".repeat(1_025)).is_err() && check_key("k").is_ok());
     a.write(Add(1));
     a.last.sequence -= 1;
-    assert!(matches!(a.try_write(&Add(1)), Err(CrdtError::OutOfSequence(_))));
+    assert_matches!(a.try_write(&Add(1)), Err(CrdtError::OutOfSequence(_)));
 }
 
 #[test]
@@ -175,7 +177,7 @@ fn a_full_log_refuses_appends_but_still_joins() {
         assert_eq!((0..20).filter(|_| replica.try_write(&item).is_ok()).count(), 15);
     }
     sync(&mut a, &mut b);
-    assert!(matches!(a.value(), Some(Value::Log(items)) if items.len() == 30));
+    assert_matches!(a.value(), Some(Value::Log(items)) if items.len() == 30);
 }
 
 #[test]
@@ -185,7 +187,7 @@ fn citations_united_beyond_the_limit_can_still_be_resolved() {
         a.write(pattern(&[1.0], 1.0, &[&format!("{i:a>1024}")]));
         b.write(pattern(&[-1.0], 1.0, &[&format!("{i:b>1024}")]));
     }
-    assert!(matches!(a.try_write(&pattern(&[1.0], 1.0, &["x"])), Err(CrdtError::TooLarge { .. })));
+    assert_matches!(a.try_write(&pattern(&[1.0], 1.0, &["x"])), Err(CrdtError::TooLarge { .. }));
     sync(&mut a, &mut b);
     a.write(Resolve { keep: None });
     assert_eq!(a.entry.pattern().unwrap().citations.len(), 128);

@@ -1,5 +1,7 @@
 //! Collecting tombstones without bringing deleted data back.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -29,7 +31,7 @@ fn a_delayed_message_cannot_bring_back_a_collected_key() {
     let delayed = entries(&store);
     store.delete("n", NOW).unwrap();
     take_checkpoint(&[&store]);
-    assert!(matches!(store.merge_from(0, delayed, NOW), Err(StoreError::OtherEpoch { ours: 1, theirs: 0 })));
+    assert_matches!(store.merge_from(0, delayed, NOW), Err(StoreError::OtherEpoch { ours: 1, theirs: 0 }));
     assert_eq!((store.root(), store.statistics().bytes), (Store::in_memory(2).root(), 0));
 }
 
@@ -75,6 +77,6 @@ fn an_extreme_epoch_changes_nothing() {
     add(&store, "n", 1);
     let extreme = Checkpoint { epoch: u64::MAX, ..store.propose() };
     assert!(!store.acknowledge(&extreme).unwrap());
-    assert!(matches!(store.adopt(&extreme), Err(StoreError::OtherEpoch { .. })));
+    assert_matches!(store.adopt(&extreme), Err(StoreError::OtherEpoch { .. }));
     assert_eq!((store.epoch(), store.keys()), (0, 1));
 }

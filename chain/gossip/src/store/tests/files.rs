@@ -1,5 +1,6 @@
 //! Restarts, crashes, damage, backups and the format.
 
+use std::assert_matches;
 use std::fs;
 
 use proptest::prelude::*;
@@ -33,7 +34,7 @@ fn assert_filled(store: &Store) {
     assert_eq!(counter(store, "counter"), Some(-7));
     let value = |key| store.get(key).unwrap().value().unwrap();
     assert_eq!(value("register"), Value::Register(b"value".to_vec()));
-    assert!(matches!(value("log"), Value::Log(items) if items.len() == 1 && items[0].value == b"item"));
+    assert_matches!(value("log"), Value::Log(items) if items.len() == 1 && items[0].value == b"item");
     assert_eq!(store.get("pattern").unwrap().pattern().unwrap().winner.vector.values(), [1.0, 0.0, -1.0]);
     assert!(store.read().has_acknowledged(&store.propose()));
 }
@@ -79,7 +80,7 @@ fn a_file_of_version_1_opens() {
 fn a_later_version_is_refused() {
     let (mut file, _) = two_commits();
     file[8] = 2;
-    assert!(matches!(State::load(&file), Err(StoreError::Version { found: 2, supported: 1 })));
+    assert_matches!(State::load(&file), Err(StoreError::Version { found: 2, supported: 1 }));
 }
 
 #[test]
@@ -119,9 +120,9 @@ fn after_a_failed_append_nothing_is_visible_or_written() {
     let store = Store::open(dir.path()).unwrap();
     add(&store, "n", 1);
     store.committer().unwrap().log.as_mut().unwrap().make_read_only();
-    assert!(matches!(store.write("n", Operation::Add(1), None, NOW), Err(StoreError::Io { .. })));
-    assert!(matches!(store.delete("n", NOW), Err(StoreError::Failed(_))));
-    assert!(matches!(store.acknowledge(&store.propose()), Err(StoreError::Failed(_))));
+    assert_matches!(store.write("n", Operation::Add(1), None, NOW), Err(StoreError::Io { .. }));
+    assert_matches!(store.delete("n", NOW), Err(StoreError::Failed(_)));
+    assert_matches!(store.acknowledge(&store.propose()), Err(StoreError::Failed(_)));
     assert_eq!(counter(&store, "n"), Some(1));
 }
 
@@ -143,14 +144,14 @@ fn overwriting_does_not_grow_the_file_without_bound() {
 fn a_restored_store_never_reuses_a_counter_slot() {
     let (dir, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let original = Store::open(dir.path()).unwrap();
-    assert!(matches!(Store::open(dir.path()), Err(StoreError::Locked(_))));
+    assert_matches!(Store::open(dir.path()), Err(StoreError::Locked(_)));
     assert_eq!(export_dir(target.path()).unwrap(), None);
     add(&original, "n", 1);
     let export = export_dir(dir.path()).unwrap().unwrap();
     add(&original, "n", 10);
 
     Store::restore(target.path(), &export).unwrap();
-    assert!(matches!(Store::restore(target.path(), &export), Err(StoreError::Exists(_))));
+    assert_matches!(Store::restore(target.path(), &export), Err(StoreError::Exists(_)));
     let restored = Store::open(target.path()).unwrap();
     add(&restored, "n", 100);
     exchange(&original, &restored);

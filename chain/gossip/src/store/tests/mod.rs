@@ -7,6 +7,8 @@ mod logs;
 mod search;
 mod writes;
 
+use std::assert_matches;
+
 use super::*;
 use crate::crdt::{Operation, Value, Vector};
 
@@ -43,7 +45,7 @@ fn take_checkpoint(members: &[&Store]) -> Checkpoint {
     let checkpoint = members[0].propose();
     members.iter().for_each(|store| assert!(store.acknowledge(&checkpoint).unwrap()));
     for store in members {
-        assert!(matches!(store.adopt(&checkpoint).unwrap(), Adopted::Collected { .. }));
+        assert_matches!(store.adopt(&checkpoint).unwrap(), Adopted::Collected { .. });
     }
     checkpoint
 }

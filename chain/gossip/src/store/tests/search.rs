@@ -1,5 +1,7 @@
 //! Tests of search through a store.
 
+use std::assert_matches;
+
 use tensor_kernels::Metric;
 
 use crate::crdt::{Operation, Vector};
@@ -40,7 +42,7 @@ fn search_follows_writes_and_deletions() {
         Err(SearchError::Dimension { got: 1, stored: vec![2, 3] })
     );
     assert_eq!(store.nearest(&[1.0, 0.0], Metric::L2, 0), Err(SearchError::Limit(0)));
-    assert!(matches!(store.nearest(&[f32::NAN, 0.0], Metric::L2, 1), Err(SearchError::Query(_))));
+    assert_matches!(store.nearest(&[f32::NAN, 0.0], Metric::L2, 1), Err(SearchError::Query(_)));
     ["north", "moves"].into_iter().for_each(|key| drop(store.delete(key, NOW).unwrap()));
     assert!(nearest(&store, &[1.0, 0.0], 5).is_empty());
 }

@@ -1,5 +1,7 @@
 //! Local writes, merges and limits.
 
+use std::assert_matches;
+
 use super::*;
 use crate::crdt::CrdtError;
 
@@ -20,19 +22,17 @@ fn a_batch_is_one_commit_whose_writes_see_each_other_and_fail_alone() {
         write("n", Operation::Add(1), Some("")),
     ];
     let outcomes = store.write_all(writes, NOW);
-    assert!(
-        matches!(
-            outcomes[..],
-            [
-                Ok(Written { delta: Some(_), repeated: false }),
-                Ok(Written { delta: None, repeated: true }),
-                Err(StoreError::IdempotencyKeyReused),
-                Err(StoreError::Rejected(CrdtError::WrongType { .. })),
-                Ok(Written { delta: Some(_), repeated: false }),
-                Err(StoreError::InvalidKey(_)),
-                Err(StoreError::InvalidIdempotencyKey),
-            ]
-        ),
+    assert_matches!(
+        outcomes[..],
+        [
+            Ok(Written { delta: Some(_), repeated: false }),
+            Ok(Written { delta: None, repeated: true }),
+            Err(StoreError::IdempotencyKeyReused),
+            Err(StoreError::Rejected(CrdtError::WrongType { .. })),
+            Ok(Written { delta: Some(_), repeated: false }),
+            Err(StoreError::InvalidKey(_)),
+            Err(StoreError::InvalidIdempotencyKey),
+        ],
         "{outcomes:?}"
     );
     assert_eq!(counter(&store, "n"), Some(11));
@@ -86,7 +86,7 @@ fn a_full_store_takes_deletions_and_has_room_after_them() {
     let store = Store { max_bytes: 1_000, ..Store::in_memory(1) };
     store.write("large", Operation::Set(vec![0; 1_000]), None, NOW).unwrap();
     let refused = store.write("n", Operation::Add(1), None, NOW);
-    assert!(matches!(refused, Err(StoreError::Full { limit: 1_000 })));
+    assert_matches!(refused, Err(StoreError::Full { limit: 1_000 }));
 
     let peer = Store::in_memory(2);
     add(&peer, "theirs", 1);

@@ -1,5 +1,6 @@
 //! Checkpoints need every member, and what they collect stays deleted.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,10 +76,7 @@ async fn tombstones_are_collected_only_when_every_member_takes_part() {
     cluster.isolate(2);
     cluster.nodes[1].delete("n").await.unwrap();
     let refused = cluster.nodes[1].checkpoint().await;
-    assert!(
-        matches!(refused, Err(GossipError::Unreachable { node }) if node == cluster.id(2)),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(GossipError::Unreachable { node }) if node == cluster.id(2));
     sleep(Duration::from_secs(70)).await;
     assert_eq!((epoch(&cluster.nodes[0]), cluster.nodes[0].statistics().checkpoints_failed), (0, 2));
     assert_ne!(cluster.nodes[0].status().root, empty);
@@ -152,7 +150,7 @@ async fn a_coordinator_that_has_not_heard_of_a_new_member_makes_no_checkpoint() 
         Gossip::start_in_memory(cluster.config(0), cluster.identity(0), store, &cluster.network, host);
     cluster.nodes = vec![coordinator.unwrap(), cluster.launch(1, cluster.config(1), Store::in_memory(1))];
     let refused = cluster.nodes[0].checkpoint().await;
-    assert!(matches!(refused, Err(GossipError::Diverged { node }) if node == cluster.id(1)), "{refused:?}");
+    assert_matches!(refused, Err(GossipError::Diverged { node }) if node == cluster.id(1));
     cluster.remove(2);
     assert_eq!(cluster.nodes[0].checkpoint().await.unwrap().epoch, 1);
 }

@@ -1,5 +1,6 @@
 //! What the nodes report about each other.
 
+use std::assert_matches;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,7 @@ async fn a_member_leaves_and_is_reported_at_its_new_address_until_that_is_regist
     assert_eq!(reports().len(), before);
 }
 
-/// A node of a release without gossip.
+/// A node whose gossip has not started.
 struct Refusing;
 
 impl PeerService for Refusing {
@@ -87,10 +88,7 @@ async fn a_member_that_refuses_gossip_fails_and_catches_up_once_it_serves() {
     for refused in
         [cluster.nodes[1].checkpoint().await.map(drop), cluster.nodes[1].drain(cluster.id(2)).await]
     {
-        assert!(
-            matches!(refused, Err(GossipError::Unsupported { node }) if node == cluster.id(2)),
-            "{refused:?}"
-        );
+        assert_matches!(refused, Err(GossipError::Unsupported { node }) if node == cluster.id(2));
     }
 
     cluster.nodes.push(launch(&cluster, 2));

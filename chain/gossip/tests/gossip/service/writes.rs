@@ -1,5 +1,6 @@
 //! Writes reach every member, also across partitions, restarts and removals.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ async fn a_write_is_pushed_without_a_walk_and_a_retry_counts_once() {
     assert_eq!(cluster.value(2, "n"), Some(Value::Counter(5)));
 
     let wrong = cluster.nodes[2].write("n", Operation::Append(b"x".to_vec()), None).await;
-    assert!(matches!(wrong, Err(GossipError::Store(StoreError::Rejected(_)))), "{wrong:?}");
+    assert_matches!(wrong, Err(GossipError::Store(StoreError::Rejected(_))));
     assert!(cluster.nodes[2].delete("n").await.unwrap());
     assert!(!cluster.nodes[2].delete("n").await.unwrap());
     cluster.converged().await;
@@ -71,7 +72,7 @@ async fn both_sides_of_a_partition_take_writes_and_heal() {
     cluster.converged().await;
     for n in 0..3 {
         assert_eq!(cluster.value(n, "count"), Some(Value::Counter(33)));
-        assert!(matches!(cluster.value(n, "log"), Some(Value::Log(items)) if items.len() == 3));
+        assert_matches!(cluster.value(n, "log"), Some(Value::Log(items)) if items.len() == 3);
     }
     let healed = |node: &Gossip| {
         let healings = node.status().healings;
@@ -104,7 +105,7 @@ async fn concurrent_writes_share_flushes_and_survive_a_restart() {
     }
     assert!(node.statistics().store.commits < 100, "{:?}", node.statistics().store);
     node.shutdown().await;
-    assert!(matches!(node.write("n", Operation::Add(1), None).await, Err(GossipError::Stopped)));
+    assert_matches!(node.write("n", Operation::Add(1), None).await, Err(GossipError::Stopped));
     drop(node);
     assert_eq!(start().get("n").unwrap().value(), Some(Value::Counter(600)));
 }
@@ -131,13 +132,13 @@ async fn a_drained_member_hands_over_its_writes_and_takes_no_more() {
         assert!(!held());
         cluster.nodes[drainer].drain(cluster.id(2)).await.unwrap();
         assert!(held() && cluster.nodes[2].status().draining);
-        assert!(matches!(cluster.nodes[2].delete("n").await, Err(GossipError::Draining)));
+        assert_matches!(cluster.nodes[2].delete("n").await, Err(GossipError::Draining));
 
         cluster.nodes[drainer].resume(cluster.id(2)).await;
         cluster.add(2, "n", 1).await;
         cluster.remove(2);
         sleep(Duration::from_secs(2)).await;
-        assert!(matches!(cluster.nodes[2].delete("n").await, Err(GossipError::NotMember)));
+        assert_matches!(cluster.nodes[2].delete("n").await, Err(GossipError::NotMember));
     }
 }
 
@@ -149,7 +150,7 @@ async fn a_drain_ends_by_itself_only_while_members_still_make_contact() {
     sleep(Duration::from_secs(90)).await;
     assert!(cluster.nodes[2].status().draining);
     let unreachable = cluster.nodes[0].drain(cluster.id(2)).await;
-    assert!(matches!(unreachable, Err(GossipError::Unreachable { node }) if node == cluster.id(2)));
+    assert_matches!(unreachable, Err(GossipError::Unreachable { node }) if node == cluster.id(2));
 
     cluster.network.heal();
     until("the end of the drain", || !cluster.nodes[2].status().draining).await;
@@ -170,7 +171,7 @@ async fn a_drain_outlasts_a_restart_and_so_does_its_end() {
     // It cannot tell whether it was removed.
     let node = start(&cluster);
     sleep(Duration::from_secs(70)).await;
-    assert!(matches!(node.write("n", Operation::Add(1), None).await, Err(GossipError::Draining)));
+    assert_matches!(node.write("n", Operation::Add(1), None).await, Err(GossipError::Draining));
 
     // Recovered as the only member, it has nobody to hear from.
     cluster.remove(0);

@@ -77,6 +77,7 @@ fn last_skipped_block(error: ReadError, height: u64) -> Result<u64, Failure> {
 
 #[cfg(test)]
 mod tests {
+
     use tensor_chain::Height;
     use tensor_client::Ledger;
 

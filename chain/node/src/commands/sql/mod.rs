@@ -117,7 +117,7 @@ fn run_stdin(connection: &mut Connection<'_>) -> Result<(), Failure> {
 /// Runs statements one by one, until one fails.
 fn run_text(connection: &mut Connection<'_>, text: &str, lines_before: usize) -> Result<(), Failure> {
     // Some editors begin a file with a byte order mark.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = text.trim_prefix('\u{feff}');
     for piece in tensor_sql::split(text) {
         if let Some(error) = connection.run(piece.text)? {
             let place =

@@ -47,7 +47,7 @@ enum Expectation {
 fn expectation(case: &Case, end: End, has_peers: bool) -> Expectation {
     let is_lost = matches!(case.damage, Damage::Remove | Damage::Empty);
     let recovers_from_peers = if has_peers { Expectation::Recovers } else { Expectation::MayRefuse };
-    match case.kind.strip_prefix("shards/N/").unwrap_or(&case.kind) {
+    match case.kind.trim_prefix("shards/N/") {
         // These say what the directory is, and whose.
         "FORMAT" | "REPLICATED" | "cluster" | "identity.key" => Expectation::MayRefuse,
         // One bit can make it the version of a later release.
@@ -142,7 +142,7 @@ impl Images {
         let status = status.unwrap();
         Ok(match status.status.success() {
             true => Ok(Outcome::Recovered),
-            false => Err(String::from_utf8_lossy(&status.stdout).into_owned()),
+            false => Err(String::from_utf8_lossy_owned(status.stdout)),
         })
     }
 

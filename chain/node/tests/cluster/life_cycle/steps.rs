@@ -83,7 +83,7 @@ impl Life {
     pub fn run_through(&self, nodes: &[usize], args: &[&str]) -> Result<(), String> {
         let output =
             tensorchain(args).args(["--endpoint", &self.endpoints(nodes).join(",")]).output().unwrap();
-        let said = || String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let said = || String::from_utf8_lossy_owned([output.stdout, output.stderr].concat());
         if output.status.success() { Ok(()) } else { Err(said()) }
     }
 

@@ -1,6 +1,5 @@
 //! `POST /v1/sql`: the results as one document, or as a stream of events.
 
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -313,7 +312,7 @@ fn lines(chunks: mpsc::Receiver<Bytes>, work: Work) -> Body {
                 false => chunks.recv().await?,
             };
             let is_between_lines = chunk.ends_with(b"\n");
-            Some((Ok::<_, Infallible>(chunk), (chunks, work, is_between_lines)))
+            Some((Ok::<_, !>(chunk), (chunks, work, is_between_lines)))
         },
     ))
 }

@@ -1,7 +1,6 @@
 //! `/v1/watch`: streams applied blocks as server-sent events. An event's id is its block height, so a
 //! disconnected client resumes by sending the last id it saw, as browsers do automatically.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,7 +98,7 @@ pub(super) async fn watch(
     let events = iter([Bytes::from(first)]).chain(unfold(watcher, Watcher::step)).boxed();
     let kept_alive = unfold(events, async |mut events| {
         let event = timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(Bytes::from_static(b":\n\n")))?;
-        Some((Ok::<_, Infallible>(event), events))
+        Some((Ok::<_, !>(event), events))
     });
     // A proxy that buffers or compresses would hold events back.
     let unbuffered = [("cache-control", "no-cache, no-transform"), ("x-accel-buffering", "no")];

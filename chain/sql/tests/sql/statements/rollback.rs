@@ -1,5 +1,7 @@
 //! `ROLLBACK CHAIN TO`.
 
+use std::assert_matches;
+
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
 use tensor_chain::encoding::Encode;
 use tensor_chain::{ChainError, Changeset, Height, Operation};
@@ -70,7 +72,7 @@ async fn it_is_checked_like_any_transaction() {
     db.embed("v", [1.0, 0.0, 0.0]);
     let overtaken = local::compensation(&db.chain, 1, 2).unwrap().unwrap();
     db.embed("v", [2.0, 0.0, 0.0]);
-    assert!(matches!(db.chain.commit_changeset(overtaken), Err(ChainError::ConflictDetected { .. })));
+    assert_matches!(db.chain.commit_changeset(overtaken), Err(ChainError::ConflictDetected { .. }));
 
     let mut contract = Contract::default();
     contract
