@@ -28,13 +28,13 @@ fn a_search_within_a_threshold_runs_on_the_device() {
 
     for limits in ["--threshold 0.4", "-k 5 --threshold 0.4"] {
         let search = |device: &str| {
-            let (_, stderr) =
+            let (stdout, stderr) =
                 dir.ok(&format!("search rows.npy queries.npy {limits} --device {device} --out near.csv"));
-            (dir.read("near.csv"), stderr)
+            (dir.read("near.csv"), stdout + &stderr)
         };
         let (expected, _) = search("cpu");
-        let (found, stderr) = search("gpu:0");
-        assert!(stderr.contains(" s on gpu ") && !stderr.contains("ran on the CPU"), "{limits}: {stderr}");
+        let (found, output) = search("gpu:0");
+        assert!(output.contains(" s on gpu ") && !output.contains("ran on the CPU"), "{limits}: {output}");
         assert!(found.lines().count() > 1 && found == expected, "{limits}");
     }
 }
