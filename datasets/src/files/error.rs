@@ -1,5 +1,6 @@
 //! Errors in reading a file of vectors. Each variant carries the actual and the expected value.
 
+use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -107,7 +108,7 @@ pub enum FileError {
         what: &'static str,
         /// The archive's error.
         #[source]
-        error: zip::result::ZipError,
+        error: Box<dyn Error + Send + Sync>,
     },
     /// Sparse rows in a layout that is not read here.
     #[error("a sparse matrix in the format {got:?}, expected \"csr\", \"csc\" or \"coo\"")]
@@ -118,7 +119,7 @@ pub enum FileError {
     /// Not a parquet file, or one that is damaged.
     #[cfg(feature = "parquet")]
     #[error(transparent)]
-    Parquet(#[from] ::parquet::errors::ParquetError),
+    Parquet(Box<dyn Error + Send + Sync>),
     /// A kernel type refused the rows.
     #[error(transparent)]
     Rows(#[from] KernelError),
@@ -197,7 +198,7 @@ impl fmt::Display for LoadError {
     }
 }
 
-impl std::error::Error for LoadError {}
+impl Error for LoadError {}
 
 /// What the decoders fail with: the typed error that `read` and `map` return, and the fuller text of `load`.
 /// Boxed, because a result is returned for every value.
@@ -340,6 +341,13 @@ pub(crate) const DAMAGED: &str = "the file is truncated or damaged: copy or save
 pub(crate) fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(decode))
         .unwrap_or_else(|_| Err(Fault::content(format!("damaged data; {DAMAGED}"))))
+}
+
+#[cfg(feature = "parquet")]
+impl From<::parquet::errors::ParquetError> for Fault {
+    fn from(error: ::parquet::errors::ParquetError) -> Self {
+        FileError::Parquet(error.into()).into()
+    }
 }
 
 impl<E: Into<FileError>> From<E> for Fault {

@@ -157,7 +157,7 @@ pub struct PackageFile {
 /// A list of data sets that cannot be read.
 #[derive(Debug, thiserror::Error)]
 #[error("the list of data sets: {0}")]
-pub struct SourcesError(#[from] toml::de::Error);
+pub struct SourcesError(toml::de::Error);
 
 /// The file as a whole.
 #[derive(Deserialize)]
@@ -172,7 +172,7 @@ impl Source {
     /// # Errors
     /// None for the list as shipped; a test holds it to that.
     pub fn all() -> Result<Vec<Self>, SourcesError> {
-        Ok(toml::from_str::<List>(SOURCES)?.source)
+        Ok(toml::from_str::<List>(SOURCES).map_err(SourcesError)?.source)
     }
 
     /// Its file in the cache.

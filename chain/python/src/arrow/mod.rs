@@ -25,7 +25,7 @@ pub(crate) struct ArrowColumn {
 #[pyfunction]
 pub(crate) fn read_arrow(py: Python<'_>, name: &str, data: AnyArray) -> Result<(Vec<ArrowColumn>, bool)> {
     let reader = data.into_reader()?;
-    let field = reader.field();
+    let field = Arc::clone(reader.field());
     // The producer may compute on threads that need the GIL.
     let chunks = py.detach(|| reader.collect::<std::result::Result<Vec<_>, _>>());
     let chunks =

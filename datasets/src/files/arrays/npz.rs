@@ -91,7 +91,7 @@ impl Archive {
     pub(crate) fn open(file: File) -> Result<Self, Fault> {
         let bytes = file.metadata()?.len();
         let zip = ZipArchive::new(BufReader::new(file.try_clone()?));
-        Ok(Self { zip: zip.map_err(|error| FileError::Zip { what: "the archive", error })?, file, bytes })
+        Ok(Self { zip: zip.map_err(|error| damaged_zip("the archive", error))?, file, bytes })
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
@@ -107,7 +107,7 @@ impl Archive {
     pub(crate) fn arrays(&mut self) -> Result<Vec<NamedArray>, Fault> {
         let mut arrays = Vec::new();
         for position in 0..self.zip.len() {
-            let damaged = |error| FileError::Zip { what: "the archive", error };
+            let damaged = |error| damaged_zip("the archive", error);
             let mut entry = self.zip.by_index(position).map_err(damaged)?;
             let Some(name) = entry.name().map_err(damaged)?.strip_suffix(".npy").map(str::to_owned) else {
                 continue;
@@ -132,7 +132,7 @@ impl Archive {
         let limit = self.bytes.saturating_mul(MAX_RATIO);
         let whole = || -> Result<T, Fault> {
             let entry = self.zip.by_name(&format!("{name}.npy"));
-            let mut entry = entry.map_err(|error| FileError::Zip { what: "an array", error })?;
+            let mut entry = entry.map_err(|error| damaged_zip("an array", error))?;
             let header = npy::header(&mut entry)?;
             // No memory is reserved for a shape that an archive of this size cannot hold.
             let count = header.shape.iter().fold(1_u64, |count, &length| count.saturating_mul(length));
@@ -306,6 +306,10 @@ impl<W: Write + Seek> Writer<W> {
 fn written(error: ZipError) -> FileError {
     match error {
         ZipError::Io(error) => error.into(),
-        error => FileError::Zip { what: "the archive", error },
+        error => damaged_zip("the archive", error),
     }
+}
+
+fn damaged_zip(what: &'static str, error: ZipError) -> FileError {
+    FileError::Zip { what, error: error.into() }
 }

@@ -10,6 +10,8 @@ use super::error::{damaged, unreadable, unsupported};
 use crate::files::error::Fault;
 
 const LZF_FILTER: u16 = 32_000;
+/// Room for what the filters before the compression add to a chunk: the header of scale-offset, and a checksum.
+const ADDED_BYTES: usize = 64;
 /// A chunk's mask has one bit for each filter.
 const MAX_FILTERS: usize = u32::BITS as usize;
 
@@ -23,8 +25,8 @@ pub(super) struct Pipeline {
 impl Pipeline {
     pub(super) fn new(filters: Vec<FilterDescription>, element_size: usize, chunk_bytes: usize) -> Self {
         let lzf = move |_: &FilterDescription, input: &[u8], _| {
-            decompress_lzf(input, chunk_bytes)
-                .ok_or_else(|| Error::DecompressionError("invalid LZF data".to_owned()))
+            lzf::decompress(input, chunk_bytes + ADDED_BYTES)
+                .map_err(|_| Error::DecompressionError("invalid LZF data".to_owned()))
         };
         let mut registry = FilterRegistry::new();
         registry.register(LZF_FILTER, Box::new(lzf));
@@ -73,36 +75,4 @@ impl Pipeline {
         };
         fault.remedy("most such filters need `import hdf5plugin` first")
     }
-}
-
-/// LZF is a sequence of literal runs and back references. The three high bits of each one's first byte are the
-/// length of a reference, or 0 for a run. `None` if the input is invalid.
-fn decompress_lzf(mut input: &[u8], expected_bytes: usize) -> Option<Vec<u8>> {
-    /// This length continues in the next byte.
-    const LONG_REFERENCE: usize = 7;
-    /// A reference copies this many bytes more than its length says.
-    const LENGTH_BIAS: usize = 2;
-
-    let mut output = Vec::with_capacity(expected_bytes);
-    while let Some(&control) = input.split_off_first() {
-        let mut length = usize::from(control >> 5);
-        let low_bits = usize::from(control & 0x1f);
-        if length == 0 {
-            output.extend_from_slice(input.split_off(..=low_bits)?);
-            continue;
-        }
-
-        if length == LONG_REFERENCE {
-            length += usize::from(*input.split_off_first()?);
-        }
-        let distance = (low_bits << 8) + usize::from(*input.split_off_first()?) + 1;
-        let start = output.len().checked_sub(distance)?;
-        let end = output.len() + length + LENGTH_BIAS;
-        // A reference that overlaps its own output repeats it.
-        while output.len() < end {
-            let count = (end - output.len()).min(output.len() - start);
-            output.extend_from_within(start..start + count);
-        }
-    }
-    Some(output)
 }

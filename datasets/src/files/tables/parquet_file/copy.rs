@@ -11,7 +11,7 @@ use ::parquet::file::properties::{EnabledStatistics, WriterProperties};
 use ::parquet::file::reader::{FileReader, RowGroupReader};
 use ::parquet::file::writer::SerializedFileWriter;
 use ::parquet::schema::types::SchemaDescriptor;
-use arrow_schema::Schema;
+use arrow_schema::{Metadata, Schema};
 
 use super::common_schema::{ColumnSource, Node};
 use super::copy_column::copy_column;
@@ -181,6 +181,6 @@ impl Layout {
         let entries = self.first.file_metadata().key_value_metadata().into_iter().flatten();
         let others = entries.filter(|entry| entry.key != ARROW_SCHEMA_META_KEY);
         let metadata = others.filter_map(|entry| Some((entry.key.clone(), entry.value.clone()?)));
-        Ok(Schema::new_with_metadata(fields, metadata.collect()))
+        Ok(Schema::new_with_metadata(fields, metadata.collect::<Metadata>()))
     }
 }
