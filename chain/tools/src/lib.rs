@@ -1,7 +1,7 @@
 //! The commands that need no cluster, and what all commands share: settings, output, logs and exit codes.
 //!
 //! The program `tensor-tools` has these commands alone, and so builds without Raft, a server or SQL. `tensorchain` has
-//! them too. What is public here is not a stable interface, except where `tensor-node` has it too.
+//! them too. The crate is internal: what is public here is no interface for other programs.
 #![forbid(unsafe_code)]
 #![doc(hidden)]
 #![expect(missing_debug_implementations, reason = "types are public only for `tensor-node`")]

@@ -29,11 +29,11 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::chain;
 use crate::error::BenchError;
-pub use crate::error::ClusterError;
+use crate::error::ClusterError;
 use crate::harness::runner::Bench;
 use crate::record::Case;
 use crate::record::names::{CRDT_VECTORS, WINDOWS};
-pub use crate::report::cluster::table;
+use crate::report::cluster::table;
 use etcd::Etcd;
 use load::{Load, LoadResult, RequestKind, VALUE_BYTES};
 use ours::Nodes;

@@ -32,7 +32,7 @@ use std::path::PathBuf;
 use tensor_kernels::{CpuLevel, Kernels, Metric};
 
 use crate::error::BenchError;
-pub use crate::error::PeerError;
+use crate::error::PeerError;
 use crate::harness::runner::Bench;
 use crate::harness::user_data::UserData;
 use crate::record::Case;

@@ -164,7 +164,7 @@ impl Gaps {
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let unidentified = self.unidentified.warning(UNIDENTIFIED).map(|warning| match self.better_order() {
-            Some(remedy) => format!("{warning}; to compare them as release 0.1.2 did, {remedy}"),
+            Some(remedy) => format!("{warning}; to compare them all the same, {remedy}"),
             None => warning,
         });
         [self.unknown.warning(UNKNOWN), unidentified, self.incomplete.warning(INCOMPLETE)]

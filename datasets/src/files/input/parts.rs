@@ -109,8 +109,8 @@ fn list_one(
     {
         let [first, second] = [0, 1].map(|at| pair[at].strip_prefix(path).unwrap_or(&pair[at]).display());
         warnings.push(format!(
-            "{first} is read before {second}; --part-order alphabetical numbers the rows as pandas and earlier releases \
-             do, and --part-order natural keeps this order without a warning"
+            "{first} is read before {second}; --part-order alphabetical numbers the rows as pandas does, and \
+             --part-order natural keeps this order without a warning"
         ));
     }
     Ok(Some(listing))

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Write};
-use std::panic::AssertUnwindSafe;
 
 use super::csv_table::CsvTable;
 use super::excel_table::ExcelTable;
@@ -22,8 +21,7 @@ pub struct TableWriter {
 
 enum Encoder {
     Csv(Box<CsvTable>),
-    /// The writer must stay unwind safe. Only conditional formats, which we never add, keep a sheet from that.
-    Excel(AssertUnwindSafe<Box<ExcelTable>>),
+    Excel(Box<ExcelTable>),
     JsonLines(BufWriter<File>),
     #[cfg(feature = "parquet")]
     Parquet(Box<ParquetTable>),
@@ -48,9 +46,7 @@ impl TableWriter {
         let encoder = match format {
             FileFormat::Csv => Encoder::Csv(Box::new(CsvTable::new(file, b',', columns, headings)?)),
             FileFormat::Tsv => Encoder::Csv(Box::new(CsvTable::new(file, b'\t', columns, headings)?)),
-            FileFormat::Excel => {
-                Encoder::Excel(AssertUnwindSafe(Box::new(ExcelTable::new(file, columns, headings)?)))
-            }
+            FileFormat::Excel => Encoder::Excel(Box::new(ExcelTable::new(file, columns, headings)?)),
             FileFormat::JsonLines => Encoder::JsonLines(BufWriter::new(file)),
             #[cfg(feature = "parquet")]
             FileFormat::Parquet => Encoder::Parquet(Box::new(ParquetTable::new(file, columns, headings)?)),
@@ -127,7 +123,7 @@ impl TableWriter {
     pub fn finish(self) -> io::Result<()> {
         match self.encoder {
             Encoder::Csv(mut table) => table.flush(),
-            Encoder::Excel(table) => table.0.finish(),
+            Encoder::Excel(table) => table.finish(),
             Encoder::JsonLines(mut file) => file.flush(),
             #[cfg(feature = "parquet")]
             Encoder::Parquet(table) => table.finish(),

@@ -129,7 +129,7 @@ impl Job<'_> {
         let needs_shards = self.args.flag_for_shards().is_some();
         match error {
             CorpusError::CannotStream(reason) if !needs_shards => Ok(reason),
-            // Such a command line needed no scratch space in earlier releases.
+            // The user did not ask for streaming, and the work may fit in memory.
             CorpusError::Scratch { .. } if !needs_shards && self.args.flag_for_streaming().is_none() => {
                 notice::warning(self.config, format_args!("{error}; comparing in memory instead"));
                 Ok("the scratch folder cannot be used; --scratch names another".to_owned())

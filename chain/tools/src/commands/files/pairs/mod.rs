@@ -114,7 +114,7 @@ impl Job<'_> {
     fn reason_to_use_memory(&self, error: CorpusError) -> Result<String, Failure> {
         match error {
             CorpusError::CannotStream(reason) if self.args.shard_folder().is_none() => Ok(reason),
-            // Such a command line needed no scratch space in earlier releases.
+            // The user did not ask for streaming, and the work may fit in memory.
             CorpusError::Scratch { .. } if self.args.flag_for_streaming().is_none() => {
                 notice::warning(self.config, format_args!("{error}; comparing in memory instead"));
                 Ok("the scratch folder cannot be used".to_owned())
