@@ -135,6 +135,8 @@ fn named(case: &Case) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn record(times: &[(&str, f64)]) -> Record {
@@ -151,10 +153,7 @@ mod tests {
         let now = record(&[("a", 1.09), ("b", 0.5)]);
         assert_eq!(compare(&before, &now).check(10.0), Ok(()));
         let failure = compare(&before, &now).check(5.0);
-        assert!(
-            matches!(failure, Err(CompareError::Regression { count: 1, compared: 2, .. })),
-            "{failure:?}"
-        );
+        assert_matches!(failure, Err(CompareError::Regression { count: 1, compared: 2, .. }));
         assert_eq!(compare(&before, &before).check(0.0), Ok(()));
     }
 
@@ -184,7 +183,7 @@ mod tests {
         "another".clone_into(&mut now.environment.cpu);
         let comparison = compare(&before, &now);
         assert!(comparison.table().contains("NOTE"));
-        assert!(matches!(comparison.check(10.0), Err(CompareError::OtherProcessor { .. })));
+        assert_matches!(comparison.check(10.0), Err(CompareError::OtherProcessor { .. }));
     }
 
     #[test]

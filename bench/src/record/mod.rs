@@ -294,6 +294,8 @@ impl Default for Record {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn case() -> Case {
@@ -334,10 +336,10 @@ mod tests {
     #[test]
     fn other_layouts_and_nonsense_are_refused() {
         let other = written(|json| json["format"] = 1.into());
-        assert!(matches!(other, Err(RecordError::Format { got: 1, .. })));
-        assert!(matches!(written(|json| json["cases"] = 3.into()), Err(RecordError::Layout { .. })));
+        assert_matches!(other, Err(RecordError::Format { got: 1, .. }));
+        assert_matches!(written(|json| json["cases"] = 3.into()), Err(RecordError::Layout { .. }));
         let strange = written(|json| json["cases"][0]["colour"] = 3.into());
-        assert!(matches!(strange, Err(RecordError::Layout { .. })));
+        assert_matches!(strange, Err(RecordError::Layout { .. }));
         for (field, value) in [
             ("wall_s", serde_json::json!([])),
             ("wall_s", serde_json::json!([-1.0, 1.0, 1.0])),

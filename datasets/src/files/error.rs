@@ -272,7 +272,7 @@ impl Fault {
 
     /// Names the part of a folder or pattern, and the number of its first row.
     pub(crate) fn in_part(self, part: &Path, whole: &Path, first_row: Option<usize>) -> Self {
-        let name = part.strip_prefix(whole).unwrap_or(part).display();
+        let name = part.trim_prefix(whole).display();
         match first_row {
             _ if part == whole => self,
             Some(row) => self.at(format_args!("part {name} (from row {row})")),

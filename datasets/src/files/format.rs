@@ -92,7 +92,7 @@ pub(crate) fn for_each_part(
         let mut read = || {
             let mut own = Vec::new();
             let mut source = Source::with_spool(&part, dialect, &mut spool, &mut own)?;
-            let name = part.strip_prefix(path).unwrap_or(&part);
+            let name = part.trim_prefix(path);
             bad_lines.extend(source.bad_lines.clone().map(|lines| (name.to_owned(), lines)));
             let name = name.display();
             for warning in own {

@@ -192,6 +192,8 @@ fn write(file: &mut File, rows: &Rows) -> Result<(), FileError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tensor_kernels::SparseBatch;
 
     use super::*;
@@ -218,7 +220,7 @@ mod tests {
         let changed = State::Changed { got: Sha256::of(b"other"), expected: sha256 };
         assert_eq!(cache.verify(&source).unwrap(), changed);
         fs::remove_file(cache.record(&source)).unwrap();
-        assert!(matches!(cache.verify(&source), Err(CacheError::Io { .. })));
+        assert_matches!(cache.verify(&source), Err(CacheError::Io { .. }));
     }
 
     #[test]
@@ -226,7 +228,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (cache, source) = (Cache::at(folder.path()), source(Name::Movielens100k));
         let rows = Rows::Sparse(SparseBatch::new(2, vec![0], vec![], vec![]).unwrap());
-        assert!(matches!(cache.store(&source, &rows), Err(CacheError::Unexpected { .. })));
+        assert_matches!(cache.store(&source, &rows), Err(CacheError::Unexpected { .. }));
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
     }
 }

@@ -11,7 +11,7 @@ const UNIT_BYTES: usize = 6;
 
 /// The text of a JSON value: a string without its quotes and escapes, and anything else as by [`unescape_nested`].
 pub(crate) fn unescape(json: &str) -> Cow<'_, str> {
-    match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+    match json.strip_circumfix('"', '"') {
         Some(content) => replace_escapes(content, &[]),
         None => unescape_nested(json),
     }
@@ -57,11 +57,11 @@ pub(crate) fn list_items(list: &str) -> Option<Vec<Cow<'_, str>>> {
     let is_control = |character: char| character < ' ';
     let valid: Cow<'_, str> =
         if list.contains(is_control) { list.replace(is_control, " ").into() } else { list.into() };
-    let original = |item: &str| &list[item.as_ptr().addr() - valid.as_ptr().addr()..][..item.len()];
+    let original = |item: &str| Some(&list[valid.substr_range(item)?]);
 
     let items: Vec<&RawValue> = serde_json::from_str(&valid).ok()?;
     let items = items.into_iter().map(RawValue::get).filter(|&item| item != "null");
-    Some(items.map(original).map(unescape).collect())
+    items.map(|item| original(item).map(unescape)).collect()
 }
 
 /// Replaces each escape by its character. The characters in `escaped` keep a backslash.

@@ -1,6 +1,7 @@
 //! Reads array files from NumPy, SciPy and our own writers, and truncated, corrupted and random ones. Nothing may
 //! panic, and memory use must stay within a fixed multiple of the file's size.
 
+use std::assert_matches;
 use std::io::{Cursor, Read, Write};
 
 use proptest::prelude::*;
@@ -30,7 +31,7 @@ fn reads_what_numpy_writes() {
 fn maps_what_lies_in_the_file_as_kernels_need_it() {
     for name in ["f4.npy", "v2.npy", "six.fbin"] {
         let rows = files::map(&fixture(name)).unwrap();
-        assert!(matches!(rows, Rows::Mapped(_)));
+        assert_matches!(rows, Rows::Mapped(_));
         assert_eq!(
             (dense_rows(&rows), rows.rows(), rows.dim()),
             (DENSE.map(Vec::from).to_vec(), 2, 3),
@@ -38,7 +39,7 @@ fn maps_what_lies_in_the_file_as_kernels_need_it() {
         );
     }
     for name in ["f8.npy", "u1.npy", "csr_i4.npz"] {
-        assert!(matches!(files::map(&fixture(name)), Err(FileError::NotMappable { .. })), "{name}");
+        assert_matches!(files::map(&fixture(name)), Err(FileError::NotMappable { .. }), "{name}");
     }
 }
 
@@ -53,16 +54,16 @@ fn reads_what_scipy_writes() {
 #[test]
 fn refuses_what_it_would_misread_and_says_why() {
     let error = |name: &str| files::read(&fixture(name)).unwrap_err();
-    assert!(matches!(error("bsr.npz"), FileError::NotCsr { got } if got == "bsr"));
+    assert_matches!(error("bsr.npz"), FileError::NotCsr { got } if got == "bsr");
     assert!(refusal(&fixture("csc_nan.npz")).contains("row 1, column 2: NaN"));
     // Without a way to warn, an integer that would be rounded is refused.
     let odd = [1_i32, 1, (1 << 24) + 1].map(i32::to_le_bytes).concat();
     let folder = Folder::new();
     let path = folder.write("x.ibin", &odd);
-    assert!(matches!(files::read(&path), Err(FileError::Value { position: 0, .. })));
+    assert_matches!(files::read(&path), Err(FileError::Value { position: 0, .. }));
     assert_eq!(dense_rows(&files::load(&path, &options("")).unwrap().rows), [[16_777_216.0]]);
-    assert!(matches!(error("make.py"), FileError::UnknownFormat { got } if got == "py"));
-    assert!(matches!(error("absent.npy"), FileError::Io(_)));
+    assert_matches!(error("make.py"), FileError::UnknownFormat { got } if got == "py");
+    assert_matches!(error("absent.npy"), FileError::Io(_));
 }
 
 fn npy(values: &[f32], rows: usize, dim: usize) -> Vec<u8> {
@@ -105,20 +106,21 @@ fn a_shape_is_held_against_the_file_before_anything_is_reserved() {
     for shape in ["(1000000000000, 1)", "(4611686018427387904, 1)", "(3, 3)", "(1, 1)"] {
         let path = folder.write("x.npy", &[header(shape), vec![0; 24]].concat());
         for read in [files::read, files::map] {
-            assert!(
-                matches!(read(&path), Err(FileError::Length { .. } | FileError::TooLarge { .. })),
+            assert_matches!(
+                read(&path),
+                Err(FileError::Length { .. } | FileError::TooLarge { .. }),
                 "{shape}"
             );
         }
     }
     let path = folder.write("x.npy", &header("(0, 18446744073709551615)"));
-    assert!(matches!(files::read(&path), Err(FileError::Rows(KernelError::TooLarge { .. }))));
+    assert_matches!(files::read(&path), Err(FileError::Rows(KernelError::TooLarge { .. })));
     for (rows, dim) in [(u32::MAX, u32::MAX), (3, 3), (0, 0)] {
         let path = folder.write("x.fbin", &[&rows.to_le_bytes()[..], &dim.to_le_bytes(), &[0; 24]].concat());
-        assert!(matches!(
+        assert_matches!(
             files::read(&path),
             Err(FileError::Length { what: "bytes in the file", .. } | FileError::TooLarge { .. })
-        ));
+        );
     }
 }
 
@@ -129,7 +131,7 @@ fn values_that_are_not_finite_are_refused_at_their_position() {
     let at = bytes.len() - 8;
     bytes[at..at + 4].copy_from_slice(&f32::NAN.to_le_bytes());
     let path = folder.write("x.npy", &bytes);
-    assert!(matches!(files::read(&path), Err(FileError::Rows(KernelError::NonFinite { position: 4 }))));
+    assert_matches!(files::read(&path), Err(FileError::Rows(KernelError::NonFinite { position: 4 })));
     assert!(files::map(&path).is_err());
 }
 
@@ -141,7 +143,7 @@ fn an_archive_whose_arrays_are_not_as_declared_is_refused() {
     let at = bytes.windows(4).rposition(|window| window == 0.5_f32.to_le_bytes()).unwrap();
     let mut altered = bytes.clone();
     altered[at] ^= 1;
-    assert!(matches!(files::read(&folder.write("x.npz", &altered)), Err(FileError::Io(_))));
+    assert_matches!(files::read(&folder.write("x.npz", &altered)), Err(FileError::Io(_)));
 
     let with = |changed: &str, change: &dyn Fn(&mut Vec<u8>)| {
         let mut archive = zip::ZipArchive::new(Cursor::new(&bytes)).unwrap();
@@ -159,7 +161,7 @@ fn an_archive_whose_arrays_are_not_as_declared_is_refused() {
         files::read(&folder.write("x.npz", &other.finish().unwrap().into_inner())).unwrap_err()
     };
     let longer = with("data.npy", &|array| array.extend([0; 4]));
-    assert!(matches!(longer, FileError::Length { got: 4, expected: 0, .. }));
+    assert_matches!(longer, FileError::Length { got: 4, expected: 0, .. });
     // The shape is the last sixteen bytes. Nothing is unpacked for more rows than there can be.
     for (what, at) in [("rows", 16), ("dimension", 8)] {
         let many = with("shape.npy", &|array| {
@@ -167,7 +169,7 @@ fn an_archive_whose_arrays_are_not_as_declared_is_refused() {
             array[at..at + 8].copy_from_slice(&(1_u64 << 33).to_le_bytes());
         });
         let expected = KernelError::TooLarge { what, got: 1 << 33, limit: u32::MAX as usize };
-        assert!(matches!(&many, FileError::Rows(error) if *error == expected), "{many}");
+        assert_matches!(&many, FileError::Rows(error) if *error == expected);
     }
 }
 

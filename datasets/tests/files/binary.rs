@@ -1,5 +1,6 @@
 //! `load` on binary arrays: types, names, ids, faults and sizes.
 
+use std::assert_matches;
 use std::fs::File;
 use std::path::PathBuf;
 
@@ -140,7 +141,7 @@ fn hollow(folder: &Folder, descr: &str, shape: &str, bytes: u64) -> PathBuf {
 fn a_large_f32_file_is_mapped() {
     let folder = Folder::new();
     let loaded = load(&hollow(&folder, "'<f4'", "(65536, 1024)", 256 << 20), &options("")).unwrap();
-    assert!(matches!(loaded.rows, Rows::Mapped(_)));
+    assert_matches!(loaded.rows, Rows::Mapped(_));
     assert_eq!((loaded.rows.rows(), loaded.rows.dim()), (65_536, 1_024));
 }
 

@@ -1,5 +1,6 @@
 //! `.parquet` files that pyarrow wrote, and what becomes of them when they are cut or altered.
 
+use std::assert_matches;
 use std::path::PathBuf;
 
 use proptest::prelude::*;
@@ -26,11 +27,11 @@ fn reads_lists_of_either_kind_and_columns() {
 #[test]
 fn refuses_what_is_no_matrix_and_says_why() {
     let error = |name| files::read(&fixture(name)).unwrap_err();
-    assert!(matches!(error("ragged"), FileError::Length { got: 4, expected: 2, .. }));
-    assert!(matches!(error("gaps"), FileError::Value { what: "row", position: 0, .. }));
-    assert!(matches!(error("text"), FileError::UnsupportedType { got, .. } if got == "id BYTE_ARRAY"));
+    assert_matches!(error("ragged"), FileError::Length { got: 4, expected: 2, .. });
+    assert_matches!(error("gaps"), FileError::Value { what: "row", position: 0, .. });
+    assert_matches!(error("text"), FileError::UnsupportedType { got, .. } if got == "id BYTE_ARRAY");
     // Two vectors of the same values at other positions.
-    assert!(matches!(error("sparse"), FileError::UnsupportedType { .. }));
+    assert_matches!(error("sparse"), FileError::UnsupportedType { .. });
 }
 
 #[test]

@@ -24,8 +24,9 @@ impl<'a> Masked<'a> {
     }
 
     /// What the original has in the place of a slice of [`valid`](Self::valid).
+    #[expect(clippy::expect_used, reason = "the parser only returns slices of its input")]
     pub(crate) fn original(&self, part: &str) -> &'a str {
-        &self.original[part.as_ptr().addr() - self.valid().as_ptr().addr()..][..part.len()]
+        &self.original[self.valid().substr_range(part).expect("a slice of the valid text")]
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn names(paths: &[PathBuf], folder: &Path) -> String {
         if extension.bytes().filter(u8::is_ascii_digit).count() > 1 {
             NUMBERED.clone_into(&mut extension);
         }
-        let name = path.strip_prefix(folder).unwrap_or(path).display().to_string();
+        let name = path.trim_prefix(folder).display().to_string();
         groups.entry((extension, is_compressed(path))).or_default().push(name);
     }
 

@@ -107,7 +107,7 @@ fn list_one(
     if order.is_none()
         && let Some(pair) = listing.parts.windows(2).find(|pair| pair[0].as_os_str() > pair[1].as_os_str())
     {
-        let [first, second] = [0, 1].map(|at| pair[at].strip_prefix(path).unwrap_or(&pair[at]).display());
+        let [first, second] = [0, 1].map(|at| pair[at].trim_prefix(path).display());
         warnings.push(format!(
             "{first} is read before {second}; --part-order alphabetical numbers the rows as pandas does, and \
              --part-order natural keeps this order without a warning"

@@ -58,7 +58,7 @@ impl Header {
         }
         let mut text = vec![0; len as usize];
         reader.read_exact(&mut text)?;
-        let text = String::from_utf8_lossy(&text).into_owned();
+        let text = String::from_utf8_lossy_owned(text);
         let bytes = 8 + width + u64::from(len);
         parse(&text, bytes).ok_or(FileError::BadHeader { got: text, expected: DICTIONARY })
     }
@@ -91,7 +91,7 @@ impl Header {
 
 fn parse(text: &str, bytes: u64) -> Option<Header> {
     let (mut descr, mut fortran_order, mut shape) = (None, None, None);
-    let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim_start();
+    let mut rest = text.trim().strip_circumfix('{', '}')?.trim_start();
     while !rest.is_empty() {
         let (key, after) = quoted(rest)?;
         let after = after.trim_start().strip_prefix(':')?.trim_start();
@@ -139,7 +139,7 @@ fn boolean(text: &str) -> Option<(bool, &str)> {
 fn tuple(text: &str) -> Option<(Vec<u64>, &str)> {
     let (inside, after) = text.strip_prefix('(')?.split_once(')')?;
     let inside = inside.trim();
-    let lengths = inside.strip_suffix(',').unwrap_or(inside);
+    let lengths = inside.trim_suffix(',');
     if lengths.is_empty() {
         return Some((Vec::new(), after));
     }
@@ -151,6 +151,8 @@ fn tuple(text: &str) -> Option<(Vec<u64>, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -196,12 +198,12 @@ mod tests {
     #[test]
     fn a_declared_length_reserves_nothing() {
         let long = [&MAGIC[..], &[2, 0], &u32::MAX.to_le_bytes()].concat();
-        assert!(matches!(Header::read(&mut &*long), Err(FileError::BadHeader { .. })));
-        assert!(matches!(
+        assert_matches!(Header::read(&mut &*long), Err(FileError::BadHeader { .. }));
+        assert_matches!(
             Header::read(&mut &b"\x93NUMPY\x04\0"[..]),
             Err(FileError::UnknownVersion { got: 4 })
-        ));
-        assert!(matches!(Header::read(&mut &b"PK\x03\x04    "[..]), Err(FileError::BadMagic { .. })));
-        assert!(matches!(Header::read(&mut &b"\x93NUM"[..]), Err(FileError::Io(_))));
+        );
+        assert_matches!(Header::read(&mut &b"PK\x03\x04    "[..]), Err(FileError::BadMagic { .. }));
+        assert_matches!(Header::read(&mut &b"\x93NUM"[..]), Err(FileError::Io(_)));
     }
 }

@@ -158,6 +158,7 @@ fn cell(digits: &mut String, field: &str, currency: &str, line: u64) -> Result<C
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::Write;
 
     use super::*;
@@ -191,34 +192,31 @@ mod tests {
     fn names_what_is_wrong_and_where() {
         use EcbFxError as E;
         let line = |table: &str| load(&format!("Date,USD,\n{table}")).unwrap_err();
-        assert!(matches!(line("2020-01-03,1,\n2020-01-03,1,\n"), E::DateOrder { line: 3, .. }));
-        assert!(matches!(line("2020-01-03,1,\n2020-02-30,1,\n"), E::BadDate { line: 3, .. }));
-        assert!(matches!(line("2020-01-03,1,2,3\n"), E::Csv(_)));
+        assert_matches!(line("2020-01-03,1,\n2020-01-03,1,\n"), E::DateOrder { line: 3, .. });
+        assert_matches!(line("2020-01-03,1,\n2020-02-30,1,\n"), E::BadDate { line: 3, .. });
+        assert_matches!(line("2020-01-03,1,2,3\n"), E::Csv(_));
         for bad in ["", "0", "-1", "+1", "1e3", "nan", "inf", ".", "1.2.3", "1 ", "n/a"] {
             let error = line(&format!("2020-01-03,{bad},\n"));
-            assert!(matches!(&error, E::BadRate { line: 2, got, .. } if got == bad), "{bad}: {error}");
+            assert_matches!(&error, E::BadRate { line: 2, got, .. } if got == bad, "{bad}: {error}");
         }
         for bad in ["", "Day,USD,\n", "Date,\n", "Date,USD,USD,\n", "Date,,USD,\n"] {
-            assert!(matches!(load(bad), Err(E::BadHeader { .. })), "{bad}");
+            assert_matches!(load(bad), Err(E::BadHeader { .. }), "{bad}");
         }
-        assert!(matches!(load(&format!("Date{}\n", ",X".repeat(2_000))), Err(E::TooLarge { .. })));
+        assert_matches!(load(&format!("Date{}\n", ",X".repeat(2_000))), Err(E::TooLarge { .. }));
     }
 
     #[test]
     fn refuses_what_is_not_a_zip_of_one_file() {
-        assert!(matches!(from_zip(b"Date,USD"), Err(EcbFxError::Zip(_))));
-        assert!(matches!(from_zip(&zip_of(&[])), Err(EcbFxError::FileCount { got: 0 })));
-        assert!(matches!(
-            from_zip(&zip_of(&[("a", b""), ("b", b"")])),
-            Err(EcbFxError::FileCount { got: 2 })
-        ));
+        assert_matches!(from_zip(b"Date,USD"), Err(EcbFxError::Zip(_)));
+        assert_matches!(from_zip(&zip_of(&[])), Err(EcbFxError::FileCount { got: 0 }));
+        assert_matches!(from_zip(&zip_of(&[("a", b""), ("b", b"")])), Err(EcbFxError::FileCount { got: 2 }));
     }
 
     #[test]
     fn a_zip_that_inflates_beyond_the_limit_is_stopped() {
         let bomb = zip_of(&[("rates.csv", &vec![b'0'; MAX_BYTES as usize + 1])]);
         assert!(bomb.len() < 1 << 20);
-        assert!(matches!(from_zip(&bomb), Err(EcbFxError::TooLarge { .. })));
+        assert_matches!(from_zip(&bomb), Err(EcbFxError::TooLarge { .. }));
     }
 
     #[test]

@@ -147,6 +147,8 @@ impl EcbFx {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use sha2::{Digest, Sha256};
 
     use super::*;
@@ -203,7 +205,7 @@ mod tests {
             deltas.iter().all(|delta| delta.dim() == 41 && delta.values().iter().all(|v| v.abs() > 0.002))
         );
         // Two rates did not move that day, and no delta holds a zero.
-        assert!(matches!(fx.delta(1, -1.0), Err(KernelError::ExplicitZero { .. })));
+        assert_matches!(fx.delta(1, -1.0), Err(KernelError::ExplicitZero { .. }));
     }
 
     /// The norm ‖delta‖ ranks the days; the currency that moved most names them.

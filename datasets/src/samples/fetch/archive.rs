@@ -72,6 +72,7 @@ fn content(entry: impl Read) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::{Cursor, Write};
 
     use super::*;
@@ -117,10 +118,8 @@ mod tests {
         let check =
             |content: Option<&[u8]>| checked(&package, &package.files[0], content.map(<[u8]>::to_vec));
         assert_eq!(check(Some(b"more")).unwrap(), b"more");
-        assert!(matches!(check(None), Err(FetchError::MissingFile { file, .. }) if file == "a/c"));
-        assert!(
-            matches!(check(Some(b"less")), Err(FetchError::Hash { got, .. }) if got == Sha256::of(b"less"))
-        );
+        assert_matches!(check(None), Err(FetchError::MissingFile { file, .. }) if file == "a/c");
+        assert_matches!(check(Some(b"less")), Err(FetchError::Hash { got, .. }) if got == Sha256::of(b"less"));
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub(super) fn rows(idx: &[u8]) -> Result<DenseRows, FetchError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -39,7 +41,7 @@ mod tests {
         let rows = rows(&idx(2, &[0, 255, 7, 8])).unwrap();
         assert_eq!(rows.view().iter().collect::<Vec<_>>(), [[0.0, 255.0], [7.0, 8.0]]);
         for bad in [idx(3, &[0; 4]), idx(u32::MAX, &[0; 4]), vec![0; 16], vec![0, 0, 8, 3]] {
-            assert!(matches!(super::rows(&bad), Err(FetchError::Content { .. })));
+            assert_matches!(super::rows(&bad), Err(FetchError::Content { .. }));
         }
     }
 }

@@ -49,6 +49,8 @@ pub(super) fn rows(table: &[u8]) -> Result<SparseBatch<'static>, FetchError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -64,7 +66,7 @@ mod tests {
         for bad in ["1\t2\t3", "0\t2\t3\t9", "1\t2\t6\t9", "1\t2\tnan\t9", "1\t9999999\t3\t9", "1\t1\t3\t9"] {
             let table = format!("{HEADER}\n1\t1\t5\t8\n{bad}\n");
             let error = rows(table.as_bytes()).unwrap_err();
-            assert!(matches!(error, FetchError::Content { position: 3, .. }), "{bad}: {error}");
+            assert_matches!(error, FetchError::Content { position: 3, .. }, "{bad}: {error}");
         }
         assert!(rows(b"").is_err() && rows(b"\xff").is_err());
     }

@@ -20,6 +20,8 @@ pub(super) fn glosses<'a>(files: &[&'a [u8]]) -> Result<Vec<&'a str>, FetchError
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -27,8 +29,9 @@ mod tests {
         let noun = b"  1 licence | text\n00001740 03 n 01 entity 0 | that which is | perceived  \n";
         assert_eq!(glosses(&[noun, b"1 | x\n"]).unwrap(), ["that which is | perceived", "x"]);
         for bad in ["00001740 03 n 01 entity", "1 | ", "\n"] {
-            assert!(
-                matches!(glosses(&[bad.as_bytes()]), Err(FetchError::Content { position: 1, .. })),
+            assert_matches!(
+                glosses(&[bad.as_bytes()]),
+                Err(FetchError::Content { position: 1, .. }),
                 "{bad}"
             );
         }

@@ -9,7 +9,7 @@ pub(crate) fn for_each_item(text: &str, mut visit: impl FnMut(&str)) {
         return;
     }
 
-    let listed = text.trim().strip_prefix(['[', '{']).and_then(|rest| rest.strip_suffix([']', '}']));
+    let listed = text.trim().strip_circumfix(['[', '{'], [']', '}']);
     // NumPy prints no commas.
     let is_quoted = listed.is_some_and(|items| items.starts_with(['\'', '"']));
     let is_spaced = listed.is_some_and(|items| is_quoted || !items.contains(','));

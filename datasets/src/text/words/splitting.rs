@@ -99,7 +99,7 @@ fn is_letter(word: &str) -> bool {
 /// The single letter after a leading dot, and the rest. After a space that letter needs a dot of its own: `J. R. R.`
 fn split_initial(text: &str) -> Option<(&str, &str)> {
     let text = text.strip_prefix('.')?;
-    let (word, rest) = split_word(text.strip_prefix(' ').unwrap_or(text));
+    let (word, rest) = split_word(text.trim_prefix(' '));
     let is_initial = is_letter(word) && (!text.starts_with(' ') || rest.starts_with('.'));
     is_initial.then_some((word, rest))
 }

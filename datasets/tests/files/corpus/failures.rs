@@ -1,5 +1,6 @@
 //! Bad lines, changed input, full disks and cancellation. None leaves a file behind.
 
+use std::assert_matches;
 use std::time::SystemTime;
 
 use super::*;
@@ -111,7 +112,7 @@ fn cancelling_the_comparison_or_the_writing_leaves_nothing() {
 
     let control = Control::new();
     control.cancel();
-    assert!(matches!(job.run(&control), Err(CorpusError::Cancelled)));
+    assert_matches!(job.run(&control), Err(CorpusError::Cancelled));
     assert_eq!(control.fraction(), 0.0);
     assert_eq!(entries(job.root.path()), ["in"]);
 
@@ -120,7 +121,7 @@ fn cancelling_the_comparison_or_the_writing_leaves_nothing() {
     let folder = OutputFolder::create(&job.path("out"), &corpus).unwrap();
     let found = corpus.find_duplicates(&job.options, &control.part(FINDING_SHARE), &drop).unwrap();
     control.cancel();
-    assert!(matches!(found.write_shards(&folder, &control), Err(CorpusError::Cancelled)));
+    assert_matches!(found.write_shards(&folder, &control), Err(CorpusError::Cancelled));
     assert_eq!(control.fraction(), FINDING_SHARE);
     drop(folder);
     assert_eq!(entries(job.root.path()), ["in"]);
@@ -137,8 +138,6 @@ fn a_full_disk_is_an_error_of_the_output() {
         let file = File::options().write(true).open("/dev/full").unwrap();
         let out = OutputFile { file, format, keeps_nesting: false, is_new: false };
         let error = found.write_file(out, &Control::new()).unwrap_err();
-        assert!(
-            matches!(&error, CorpusError::Output(error) if error.kind() == std::io::ErrorKind::StorageFull)
-        );
+        assert_matches!(&error, CorpusError::Output(error) if error.kind() == std::io::ErrorKind::StorageFull);
     }
 }

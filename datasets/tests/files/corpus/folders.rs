@@ -1,5 +1,7 @@
 //! The output folder never touches the input, or files that are not its own.
 
+use std::assert_matches;
+
 use super::*;
 
 fn job() -> Job {
@@ -10,7 +12,7 @@ fn job() -> Job {
 
 fn assert_refused(job: &Job, target: &str, reason: &str) {
     let error = OutputFolder::create(&job.path(target), &job.open()).unwrap_err();
-    assert!(matches!(&error, CorpusError::Usage(message) if message.contains(reason)), "{target}: {error}");
+    assert_matches!(&error, CorpusError::Usage(message) if message.contains(reason), "{target}: {error}");
 }
 
 #[test]
@@ -47,7 +49,7 @@ fn only_an_empty_folder_is_replaced() {
     assert!(folder.contains(&job.path("out/lists/removed.csv")) && !folder.contains(&job.path("out.csv")));
 
     fs::write(job.path("out/notes"), "mine").unwrap();
-    assert!(matches!(folder.commit(), Err(CorpusError::Output(_))));
+    assert_matches!(folder.commit(), Err(CorpusError::Output(_)));
     assert_refused(&job, "out", "not empty");
     assert_refused(&job, "out/notes", "not a folder");
     assert_eq!(content(&job.path("out/notes")), "mine");

@@ -1,5 +1,7 @@
 //! Rows, texts and warnings are those of the reader in memory.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -113,8 +115,8 @@ fn other_input_is_left_to_the_reader_in_memory() {
     for (name, text, expected) in cases {
         let job = Job::new();
         job.add(name, text);
-        assert!(matches!(job.error(), CorpusError::CannotStream(reason) if reason.contains(expected)));
+        assert_matches!(job.error(), CorpusError::CannotStream(reason) if reason.contains(expected));
         assert_eq!(job.load("in").texts.last().unwrap(), "red fox");
     }
-    assert!(matches!(Job::new().open_paths(&["-".into()]), Err(CorpusError::CannotStream(_))));
+    assert_matches!(Job::new().open_paths(&["-".into()]), Err(CorpusError::CannotStream(_)));
 }

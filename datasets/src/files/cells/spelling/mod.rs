@@ -154,7 +154,7 @@ fn spell_list(list: &mut String, scalar: Scalar, is_other_time: bool) {
     }
 
     let spell_item = |json: &str| {
-        let unquoted = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+        let unquoted = json.strip_circumfix('"', '"');
         let mut item = unquoted.unwrap_or(json).to_owned();
         spell_scalar(&mut item, scalar, is_other_time);
         if unquoted.is_some() { format!("\"{item}\"") } else { item }

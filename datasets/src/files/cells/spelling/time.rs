@@ -70,10 +70,10 @@ fn clock(text: &str) -> Option<&str> {
 
 /// Writes `PT90S` or `P0M1DT90S` as a spreadsheet does. Months have no fixed length, so a duration with any stays.
 fn duration(text: &str) -> Option<String> {
-    let (long, seconds) = text.strip_prefix('P')?.strip_suffix('S')?.split_once('T')?;
+    let (long, seconds) = text.strip_circumfix('P', 'S')?.split_once('T')?;
     let days: u32 = match long {
         "" => 0,
-        _ => long.strip_prefix("0M")?.strip_suffix('D')?.parse().ok()?,
+        _ => long.strip_circumfix("0M", 'D')?.parse().ok()?,
     };
     let (sign, seconds) = seconds.split_at(usize::from(seconds.starts_with('-')));
     let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));

@@ -186,10 +186,9 @@ fn inside(cell: &str) -> Option<&str> {
         return inside(call.get(..=call.rfind(']')?).filter(|list| list.starts_with('['))?);
     }
     // Accountants write a negative number as `(1,234)`.
-    let round = || cell.strip_prefix('(')?.strip_suffix(')').filter(|items| items.contains(", "));
-    let items =
-        cell.strip_prefix(['[', '{']).and_then(|rest| rest.strip_suffix([']', '}'])).or_else(round)?;
-    let only_row = items.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let round = || cell.strip_circumfix('(', ')').filter(|items| items.contains(", "));
+    let items = cell.strip_circumfix(['[', '{'], [']', '}']).or_else(round)?;
+    let only_row = items.trim().strip_circumfix('[', ']');
     Some(only_row.filter(|row| !row.contains('[')).unwrap_or(items))
 }
 

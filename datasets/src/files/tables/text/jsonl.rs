@@ -292,7 +292,7 @@ pub(crate) fn line_too_long(remedy: &str) -> Fault {
 }
 
 fn unquoted(value: &str) -> &str {
-    value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(value)
+    value.strip_circumfix('"', '"').unwrap_or(value)
 }
 
 #[derive(Deserialize)]

@@ -112,8 +112,9 @@ impl LongStrings {
         in_line(start)..in_line(start + value.len())
     }
 
+    #[expect(clippy::expect_used, reason = "the parser only returns slices of its input")]
     fn position_of(&self, value: &str) -> usize {
-        value.as_ptr().addr() - self.skeleton.as_ptr().addr()
+        self.skeleton.substr_range(value).expect("a slice of the skeleton").start
     }
 }
 

@@ -125,7 +125,7 @@ impl<T: Record> RadixSorter<T> {
             return;
         }
 
-        let bits = (max_key - min_key).ilog2() + 1;
+        let bits = (max_key - min_key).bit_width();
         let digit_bits = bits.div_ceil(bits.div_ceil(MAX_DIGIT_BITS));
         let mask = (1 << digit_bits) - 1;
         self.spare.resize(self.records.len(), T::zeroed());

@@ -256,7 +256,7 @@ impl Planes {
 }
 
 fn class_of(size: u32) -> u32 {
-    let dropped_bits = (u32::BITS - size.leading_zeros()).saturating_sub(CLASS_BITS);
+    let dropped_bits = size.bit_width().saturating_sub(CLASS_BITS);
     size >> dropped_bits << dropped_bits
 }
 

@@ -1,5 +1,7 @@
 //! Growth of the work, bounded memory, the warning, cancellation and scratch files.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Each row has the same `shared` hashes, and some of its own.
@@ -113,7 +115,7 @@ fn each_pass_can_be_cancelled_and_leaves_no_file() {
             log.finish(&job)
         };
 
-        assert!(matches!(run(), Err(SetError::Cancelled)), "{finished_passes}");
+        assert_matches!(run(), Err(SetError::Cancelled), "{finished_passes}");
         assert!(control.fraction() <= [0.0, 0.41, 0.65, 0.75, 0.99][finished_passes], "{finished_passes}");
         drop(job);
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);
