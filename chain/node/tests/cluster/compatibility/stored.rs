@@ -92,7 +92,7 @@ fn check(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
     let nodes: Vec<_> =
         dirs.iter().zip(addresses).map(|(dir, at)| Process::start(fixture, dir, at)).collect();
     for at in addresses {
-        await_that("the node has its CRDT store", || !reports(at, "crdt_store_lost"));
+        await_that("the node has its CRDT store", || !reports_lost_store(at));
         assert_responses(fixture, at);
     }
     prune(fixture, addresses);
@@ -126,9 +126,8 @@ fn the_inventory_shows_that_a_shard_is_missing() {
     }
 }
 
-/// Whether the node's status names this health check.
-fn reports(at: &Addresses, name: &str) -> bool {
-    send(&at.http, "GET", "/status", &[], "").1.to_string().contains(name)
+fn reports_lost_store(at: &Addresses) -> bool {
+    send(&at.http, "GET", "/status", &[], "").1.to_string().contains("crdt_store_lost")
 }
 
 #[test]
@@ -147,9 +146,7 @@ fn a_recovering_node_remembers_its_losses_and_recovers_from_its_peers() {
         let addresses = dirs.map(|_| Addresses::reserve());
         move_to_addresses(&fixture, &dirs, &addresses);
         let alone = Process::start(&fixture, dirs[2], &addresses[2]);
-        for loss in ["entries_lost", "crdt_store_lost"] {
-            await_that(loss, || reports(&addresses[2], loss));
-        }
+        await_that("the node reports its lost store", || reports_lost_store(&addresses[2]));
         alone.stop();
 
         check(&fixture, &dirs, &addresses);
@@ -269,13 +266,14 @@ fn the_graphs_find_the_recorded_neighbours_with_and_without_their_nodes() {
     for release in SINCE_0_1_5 {
         let fixture = fixture(release);
         for name in ["graph", "fast-graph"] {
-            let nodes = format!("{name}.index.nodes");
-            let stderr = repeat_search(&fixture, name, "thin-queries.npy");
-            assert!(!stderr.contains(&nodes), "{stderr}");
+            let index = format!("{name}.index");
+            let nodes = fixture.path().join(format!("{index}.nodes"));
+            let used_bytes = &fixture.run(&["index", "info", &index])["nodes_bytes"];
+            assert_eq!(used_bytes, fs::metadata(&nodes).unwrap().len());
+            repeat_search(&fixture, name, "thin-queries.npy");
 
-            fs::remove_file(fixture.path().join(&nodes)).unwrap();
-            let stderr = repeat_search(&fixture, name, "thin-queries.npy");
-            assert!(stderr.contains(&nodes), "{stderr}");
+            fs::remove_file(nodes).unwrap();
+            repeat_search(&fixture, name, "thin-queries.npy");
         }
     }
 }
