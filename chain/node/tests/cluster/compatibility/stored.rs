@@ -92,7 +92,7 @@ fn check(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
     let nodes: Vec<_> =
         dirs.iter().zip(addresses).map(|(dir, at)| Process::start(fixture, dir, at)).collect();
     for at in addresses {
-        await_that("the node has its CRDT store", || !reports_lost_store(at));
+        await_that("the node has its CRDT store", || !reports(fixture, at, "crdt_store_lost"));
         assert_responses(fixture, at);
     }
     prune(fixture, addresses);
@@ -126,8 +126,11 @@ fn the_inventory_shows_that_a_shard_is_missing() {
     }
 }
 
-fn reports_lost_store(at: &Addresses) -> bool {
-    send(&at.http, "GET", "/status", &[], "").1.to_string().contains("crdt_store_lost")
+/// Whether the node's status names this health check.
+fn reports(fixture: &Fixture, at: &Addresses, check: &str) -> bool {
+    let bearer = format!("Bearer {}", text(&fixture.expected["read_token"]));
+    let (_, status) = send(&at.http, "GET", "/status", &[("authorization", &bearer)], "");
+    status.to_string().contains(check)
 }
 
 #[test]
@@ -146,7 +149,9 @@ fn a_recovering_node_remembers_its_losses_and_recovers_from_its_peers() {
         let addresses = dirs.map(|_| Addresses::reserve());
         move_to_addresses(&fixture, &dirs, &addresses);
         let alone = Process::start(&fixture, dirs[2], &addresses[2]);
-        await_that("the node reports its lost store", || reports_lost_store(&addresses[2]));
+        for loss in ["entries_lost", "crdt_store_lost"] {
+            await_that(loss, || reports(&fixture, &addresses[2], loss));
+        }
         alone.stop();
 
         check(&fixture, &dirs, &addresses);
