@@ -1,4 +1,4 @@
-"""Runs one peer on one job of `tensor-bench scoreboard --large`, which starts and measures this process.
+"""Runs one peer on one job of `tensor-bench scoreboard --large` or `gpu-jobs`, which measures this process.
 
 The arguments are the peer's package and the job's folder. bench/src/suites/large/protocol.rs describes the messages.
 """
@@ -61,11 +61,16 @@ def release_freed_memory() -> None:
 
 def run(harness: Harness, package: str, folder: Path) -> None:
     # Imported here, so that a Python without NumPy is reported like any other missing package.
+    from gpu_peers import GPU_PEERS, NoDevice
     from large_peers import PEERS, Job
 
     version = importlib.metadata.version(package)
     job = Job(folder, **json.loads((folder / "job.json").read_text()))
-    prepared = PEERS[job.task["kind"], package](job)
+    try:
+        prepared = (PEERS | GPU_PEERS)[job.task["kind"], package](job)
+    except NoDevice as error:
+        harness.send("skipped", reason=str(error))
+        return
 
     # A large input can reach code that the warm-up did not. That call then serves as the warm-up.
     for _ in range(2):

@@ -17,6 +17,7 @@ use crate::report::{self, text};
 use crate::suites::cluster::{self, ClusterOptions};
 use crate::suites::gpu_check::{self, GpuCheckOptions};
 use crate::suites::kernels::Family;
+use crate::suites::large::gpu::{self, GpuChildOptions, GpuJobsOptions};
 use crate::suites::large::{self, ChildOptions, LargeOptions};
 use crate::suites::machine_report::probe::{self, Probe};
 use crate::suites::machine_report::{self, MachineOptions};
@@ -110,6 +111,12 @@ enum Command {
     },
     /// Test a GPU: known answers, agreement with the CPU and timings, written to one file that you can send in.
     GpuCheck(GpuCheckOptions),
+    /// Time a GPU's large jobs beside all cores of the CPU, PyTorch and FlashLib, and compare the answers.
+    #[command(after_help = GPU_JOBS_HELP)]
+    GpuJobs(GpuJobsOptions),
+    /// Run one job of `gpu-jobs`, which starts this process.
+    #[command(hide = true)]
+    GpuChild(GpuChildOptions),
     /// Render a record written by --json as one HTML page with a summary and plots.
     Report(ReportOptions),
 }
@@ -153,6 +160,15 @@ Examples:
   tensor-bench peers --python ~/peers/bin/python --threads 1 --filter knn
   tensor-bench peers --python ~/peers/bin/python --threads 1 --data embeddings.npy
   tensor-bench peers --python ~/peers/bin/python --threads 1 --everyday data";
+
+const GPU_JOBS_HELP: &str = "\
+The jobs are gpu/neighbours, gpu/queries, gpu/single-queries, gpu/pairs, gpu/duplicates, gpu/labels, gpu/kmeans, \
+gpu/conflicts and gpu/validation.
+
+Examples:
+  tensor-bench gpu-jobs
+  tensor-bench gpu-jobs --data embeddings.npy --python python3 --filter neighbours,pairs
+  tensor-bench report gpu-jobs.json";
 
 const SWEEP_HELP: &str = "\
 Curves are named sweep/TASK/PROPERTY/DATA. TASK is search, join or kmeans. PROPERTY is rows, dimension, metric, element, \
@@ -284,6 +300,8 @@ pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
             streamed(run.0.of("sweep")?, out, |bench, print| peers::sweep(bench, &peers, print))
         }
         Command::GpuCheck(options) => gpu_check::run(&options, out),
+        Command::GpuJobs(options) => gpu::run(&options, out),
+        Command::GpuChild(options) => gpu::run_child(&options, out),
         Command::Report(options) => draw(&options, out),
     }
 }

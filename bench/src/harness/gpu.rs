@@ -18,6 +18,12 @@ pub(crate) struct MemoryOption {
     pub(crate) gpu_memory_mib: Option<u32>,
 }
 
+/// Parses the name of an adapter into its number.
+pub(crate) fn adapter(text: &str) -> Result<usize, &'static str> {
+    let number = if text == "gpu" { Some("0") } else { text.strip_prefix("gpu:") };
+    number.and_then(|number| number.parse().ok()).ok_or("expected gpu or gpu:N")
+}
+
 /// Kernels that ask this GPU first, with all cores beside it.
 ///
 /// # Errors
@@ -37,7 +43,21 @@ pub(crate) fn open_with(number: usize, memory_mib: Option<u32>) -> Result<Kernel
 /// Refused: there is no backend for it.
 #[cfg(not(feature = "gpu"))]
 pub(crate) fn open_with(_: usize, _: Option<u32>) -> Result<Kernels, BenchError> {
-    Err(BenchError::NoGpu { reason: "this build has no GPU backend".to_owned() })
+    Err(BenchError::NoGpu { reason: "this build has no GPU backend: build with --features gpu".to_owned() })
+}
+
+/// Kernels that use a GPU where it is faster, as `--device auto` does on its first run.
+#[cfg(feature = "gpu")]
+pub(crate) fn where_faster() -> Result<Kernels, BenchError> {
+    let gpu = tensor_kernels::gpu::LazyGpu::new(tensor_kernels::gpu::Options::default(), false);
+    let selector = tensor_kernels::Selector::new("this processor", None);
+    Ok(Kernels::detect()?.with_accelerator(std::sync::Arc::new(gpu)).with_selector(selector))
+}
+
+/// Without a GPU backend, the CPU is always faster.
+#[cfg(not(feature = "gpu"))]
+pub(crate) fn where_faster() -> Result<Kernels, BenchError> {
+    Ok(Kernels::detect()?)
 }
 
 /// Options under which nothing is too small to be measured.

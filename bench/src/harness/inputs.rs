@@ -56,6 +56,10 @@ impl Dense {
         &self.values
     }
 
+    pub(crate) fn values_mut(&mut self) -> &mut [f32] {
+        &mut self.values
+    }
+
     /// Number of rows.
     #[must_use]
     pub fn rows(&self) -> usize {

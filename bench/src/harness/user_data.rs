@@ -40,7 +40,8 @@ impl UserData {
         Ok(all)
     }
 
-    fn open_column(name_or_path: &str, column: Option<&str>) -> Result<Self, BenchError> {
+    /// As [`open`](Self::open), with the column or array of a file that holds the vectors.
+    pub(crate) fn open_column(name_or_path: &str, column: Option<&str>) -> Result<Self, BenchError> {
         if name_or_path.parse::<Name>().is_err() {
             return Self::load(Path::new(name_or_path), column);
         }

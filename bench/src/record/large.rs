@@ -1,4 +1,4 @@
-//! The record of `scoreboard --large`. It grows job by job and run by run, so each job has its own environment.
+//! The record of `scoreboard --large` and `gpu-jobs`. It grows job by job and run by run, so each job has its own environment.
 
 use std::path::Path;
 use std::{fs, io};
@@ -10,8 +10,9 @@ use super::environment::Environment;
 
 /// Tells this record from a [`Record`](super::Record), which has no `kind`.
 const KIND: &str = "large";
-/// The version of the layout. Each has a fixture in `bench/tests/fixtures`.
-const FORMAT: u32 = 1;
+/// The version of the layout. Each has a fixture in `bench/tests/fixtures`. Version 2 added the optional fields
+/// `answer` and `right_lists`.
+const FORMAT: u32 = 2;
 
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct LargeRecord {
@@ -54,8 +55,20 @@ pub(crate) struct ContenderResult {
     pub version: Option<String>,
     pub settings: Option<String>,
     pub ours: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answer: Option<AnswerReport>,
     #[serde(flatten)]
     pub outcome: Outcome,
+}
+
+/// What a run of ours on a chosen device says of its answer.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AnswerReport {
+    /// Of the whole answer, scores included.
+    pub sha256: String,
+    /// Which side computed it, and why.
+    pub device: String,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -102,6 +115,9 @@ pub(crate) struct Usage {
 pub(crate) struct Quality {
     /// Also `None` if no sampled row has a partner.
     pub recall: Option<f64>,
+    /// The share of the sampled lists of neighbours that miss none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub right_lists: Option<f64>,
     /// In the sample, the pairs below the threshold, or the documents that were dropped without a partner.
     pub false_matches: Option<usize>,
     /// The mean squared distance of the held-out rows from their nearest centroids.
@@ -118,7 +134,7 @@ impl LargeRecord {
         if header.kind.as_deref() != Some(KIND) {
             return Ok(None);
         }
-        if header.format != FORMAT {
+        if !(1..=FORMAT).contains(&header.format) {
             return Err(RecordError::Format { path: path.to_owned(), got: header.format, expected: FORMAT });
         }
         serde_json::from_slice(&text).map(Some).map_err(layout)
@@ -134,7 +150,7 @@ impl LargeRecord {
     /// For the other commands, which replace their output files: this kind collects the results of many long runs.
     pub fn refuse_to_overwrite(path: &Path) -> Result<(), RecordError> {
         if path.is_file() && matches!(Self::read(path), Ok(Some(_)) | Err(RecordError::Format { .. })) {
-            let reason = "holds the results of scoreboard --large; choose another file";
+            let reason = "holds the results of scoreboard --large or gpu-jobs; choose another file";
             return Err(io_error(path)(io::Error::other(reason)));
         }
         Ok(())
@@ -189,7 +205,7 @@ impl LargeRecord {
             return Ok(record);
         }
         Err(io_error(path)(io::Error::other(
-            "not a record of scoreboard --large; choose another --json file",
+            "not a record of scoreboard --large or gpu-jobs; choose another --json file",
         )))
     }
 }

@@ -1,4 +1,4 @@
-//! Renders the results of `scoreboard --large` as text, Markdown or HTML.
+//! Renders the results of `scoreboard --large` and `gpu-jobs` as text, Markdown or HTML.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::markup::{self, escape};
 use super::scoreboard::times;
 use super::text::{machine, threads};
 use super::{facts, page, section};
-use crate::record::large::{ContenderResult, JobResult, LargeRecord, Outcome, Quality, Usage};
+use crate::record::large::{AnswerReport, ContenderResult, JobResult, LargeRecord, Outcome, Quality, Usage};
 
 pub(crate) const LEGEND: &str = "A ratio is a time divided by that of our fastest method: CPU time on one thread, \
                                  and elapsed time on more. Growth is that time divided by the one saved with --tenth.";
@@ -104,7 +104,7 @@ fn rows(job: &JobResult, record: &LargeRecord) -> impl Iterator<Item = Row> {
             busy_cores(usage),
             mebibytes(usage.peak_bytes),
             mebibytes(usage.added_bytes),
-            describe(quality),
+            contender.answer.as_ref().map_or_else(|| describe(quality), describe_answer),
         ]),
         Outcome::Scaled { usage, quality, factor, .. } => Some([
             label(contender),
@@ -183,6 +183,10 @@ fn mebibytes(bytes: u64) -> String {
     format!("{:.0}", bytes as f64 / f64::from(1 << 20))
 }
 
+fn describe_answer(answer: &AnswerReport) -> String {
+    format!("exact, digest {:.8}, {}", answer.sha256, answer.device)
+}
+
 fn describe(quality: &Quality) -> String {
     if let Some(error) = quality.held_out_error {
         // Methods differ by tenths of a percent, which must show for rows of unit length too.
@@ -194,6 +198,9 @@ fn describe(quality: &Quality) -> String {
         Some(recall) => format!("recall {recall:.4}"),
         None => "no pair in the sample".to_owned(),
     };
+    if let Some(share) = quality.right_lists.filter(|&share| share < 1.0) {
+        text += &format!(", {:.1} % of the lists right", 100.0 * share);
+    }
     if let Some(count @ 1..) = quality.false_matches {
         text += &format!(", {count} false");
     }

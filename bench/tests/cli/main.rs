@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod docs;
+mod gpu_jobs;
 mod large;
 mod machine;
 mod peers;

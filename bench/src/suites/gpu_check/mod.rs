@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::error::BenchError;
-use crate::harness::gpu::MemoryOption;
+use crate::harness::gpu::{MemoryOption, adapter};
 
 /// Flags of `gpu-check`.
 #[derive(Debug, Args)]
@@ -90,9 +90,4 @@ pub(crate) fn run(options: &GpuCheckOptions, out: &mut dyn Write) -> Result<(), 
 #[cfg(not(feature = "gpu"))]
 pub(crate) fn run(_: &GpuCheckOptions, _: &mut dyn Write) -> Result<(), BenchError> {
     Err(BenchError::NoGpu { reason: "this build has no GPU backend: build with --features gpu".to_owned() })
-}
-
-fn adapter(text: &str) -> Result<usize, &'static str> {
-    let number = if text == "gpu" { Some("0") } else { text.strip_prefix("gpu:") };
-    number.and_then(|number| number.parse().ok()).ok_or("expected gpu or gpu:N")
 }

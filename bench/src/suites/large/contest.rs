@@ -71,7 +71,7 @@ pub(super) struct Contest<'a> {
 impl Contest<'_> {
     pub fn name_of(&self, contender: &Contender) -> &str {
         match contender {
-            Contender::Kernel(_) | Contender::ScaledJoin { .. } => KERNELS,
+            Contender::Kernel(_) | Contender::ScaledJoin { .. } | Contender::OnDevice(_) => KERNELS,
             Contender::DedupeCommand { .. } => {
                 self.programs.tools.as_ref().map_or(TOOLS[0], |tools| &tools.name)
             }
@@ -87,7 +87,14 @@ impl Contest<'_> {
             Ok(command) => launcher::wrap(&self.programs.bench, &command),
             Err(reason) => {
                 let outcome = Outcome::Skipped { reason: reason.to_owned() };
-                return Ok(ContenderResult { name, version: None, settings: None, ours, outcome });
+                return Ok(ContenderResult {
+                    name,
+                    version: None,
+                    settings: None,
+                    ours,
+                    answer: None,
+                    outcome,
+                });
             }
         };
 
@@ -112,8 +119,14 @@ impl Contest<'_> {
             Ok(Ending::Skipped { reason }) => Outcome::Skipped { reason },
             Err(error) => Outcome::Failed { reason: error.to_string() },
         };
+        let answer = match (contender, &outcome) {
+            (Contender::OnDevice(_), Outcome::Finished { .. }) => {
+                Some(protocol::read_json(&self.folder.join(protocol::ANSWER))?)
+            }
+            _ => None,
+        };
         fs::remove_dir_all(self.folder.join(protocol::OUT))?;
-        Ok(ContenderResult { name, version, settings, ours, outcome })
+        Ok(ContenderResult { name, version, settings, ours, answer, outcome })
     }
 
     fn finished(&self, contender: &Contender, usage: Usage, quality: Quality) -> Outcome {
@@ -135,6 +148,11 @@ impl Contest<'_> {
             Contender::Kernel(method) | Contender::ScaledJoin { method, .. } => {
                 let mut command = Command::new(&self.programs.bench);
                 command.args(["large-child", self.job.name, method.name]).arg(self.folder);
+                Ok(command)
+            }
+            Contender::OnDevice(device) => {
+                let mut command = Command::new(&self.programs.bench);
+                command.args(["gpu-child", &device.to_string()]).arg(self.folder);
                 Ok(command)
             }
             Contender::DedupeCommand { .. } => self.dedupe_command(),
@@ -197,7 +215,7 @@ impl Contest<'_> {
                 request.first_rows = Some(*rows);
                 request.sample.retain(|exact| exact.row < *rows);
             }
-            Contender::Kernel(_) | Contender::DedupeCommand { .. } => {}
+            Contender::Kernel(_) | Contender::OnDevice(_) | Contender::DedupeCommand { .. } => {}
         }
         request
     }
@@ -207,6 +225,7 @@ impl Contest<'_> {
         let quality = self.input.check.score(sample, self.folder)?;
         let min_recall = match contender {
             Contender::Kernel(method) | Contender::ScaledJoin { method, .. } => method.min_recall,
+            Contender::OnDevice(_) => 1.0,
             Contender::DedupeCommand { min_recall } => *min_recall,
             Contender::Peer { .. } | Contender::SampledPeer { .. } => return Ok(quality),
         };

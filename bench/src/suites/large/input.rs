@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tensor_datasets::files::{self, LoadError, ReadOptions, TextOptions, load_texts};
 use tensor_datasets::{Sha256, ShingleOptions, Terms, shingles, tfidf};
@@ -41,67 +42,17 @@ pub(super) struct Source {
 impl Source {
     pub fn prepare(&self, task: Task) -> Result<Input, BenchError> {
         match task {
-            Task::Neighbours { columns, metric, k } => self.neighbours(columns, metric, k),
-            Task::Queries { rows, metric, k } => self.queries(rows, metric, k),
-            Task::DensePairs { threshold } => self.dense_pairs(threshold),
+            Task::Neighbours { columns, .. } => {
+                self.first_rows(self.scale.rows(), Some(columns))?.input(task)
+            }
+            Task::Labels { rows, entries } => self.first_rows(entries + rows, None)?.input(task),
             Task::Codebook { rows, entries } => self.codebook(rows, entries),
-            Task::Labels { rows, entries } => self.labels(rows, entries),
             Task::TextPairs { threshold } => self.text_pairs(threshold),
             Task::BestMatch { queries } => self.best_match(queries),
             Task::Documents { shingle_words, threshold } => self.documents(shingle_words, threshold),
             Task::Shards { threshold, memory_mib } => self.vector_shards(threshold, memory_mib),
+            _ => self.first_rows(self.scale.rows(), None)?.input(task),
         }
-    }
-
-    fn neighbours(&self, columns: usize, distance: Distance, k: usize) -> Result<Input, BenchError> {
-        let file = protocol::read_rows(&self.data)?;
-        let rows = self.first_rows(protocol::dense(&file)?, columns)?;
-        let metric = Metric::from(distance);
-
-        let found = search_dense(rows.view()?, NEIGHBOUR_SAMPLE, &Query::new(metric).top(k + 1))?;
-        let mut sample: Vec<_> = found.iter().map(Found::with_copies_as_partners).collect();
-        for exact in &mut sample {
-            exact.partners.truncate(k);
-        }
-
-        Ok(Input {
-            description: format!("{} x {columns}, {k} neighbours by {metric}", rows.rows()),
-            sha256: self.write_dense(&rows)?,
-            sample,
-            check: Check::Neighbours { rows, distance },
-        })
-    }
-
-    fn queries(&self, count: usize, distance: Distance, k: usize) -> Result<Input, BenchError> {
-        let file = protocol::read_rows(&self.data)?;
-        let rows = self.first_rows(protocol::dense(&file)?, file.dim())?;
-        let corpus = Dense::first(rows.view()?, count);
-        let queries = rows.rows() - count;
-        let metric = Metric::from(distance);
-
-        let sample = sampled(queries, NEIGHBOUR_SAMPLE).map(|query| count + query).collect();
-        let found = search_among(corpus.view()?, rows.view()?, sample, &Query::new(metric).top(k))?;
-
-        Ok(Input {
-            description: format!("{queries} queries in {count} x {}, {k} neighbours by {metric}", rows.dim()),
-            sha256: self.write_dense(&rows)?,
-            sample: found.iter().map(Found::with_copies_as_partners).collect(),
-            check: Check::Neighbours { rows, distance },
-        })
-    }
-
-    fn dense_pairs(&self, threshold: f64) -> Result<Input, BenchError> {
-        let file = protocol::read_rows(&self.data)?;
-        let rows = self.first_rows(protocol::dense(&file)?, file.dim())?;
-        let query = Query::new(Metric::Cosine).within(decimal(threshold)?);
-        let found = search_dense(rows.view()?, PAIR_SAMPLE, &query)?;
-
-        Ok(Input {
-            description: format!("{} x {}, pairs at cosine {threshold}", rows.rows(), rows.dim()),
-            sha256: self.write_dense(&rows)?,
-            sample: found.iter().map(Found::with_copies_apart).collect(),
-            check: Check::Pairs,
-        })
     }
 
     fn codebook(&self, count: usize, entries: usize) -> Result<Input, BenchError> {
@@ -112,27 +63,9 @@ impl Source {
 
         Ok(Input {
             description: format!("{} x {}, {entries} entries", rows.rows(), rows.dim()),
-            sha256: self.write_dense(&rows)?,
+            sha256: Table::write(rows, &self.folder)?.sha256,
             sample: Vec::new(),
             check: Check::Codebook { held_out, entries },
-        })
-    }
-
-    fn labels(&self, count: usize, entries: usize) -> Result<Input, BenchError> {
-        let file = protocol::read_rows(&self.data)?;
-        let all = protocol::dense(&file)?;
-        self.require("rows", all.rows(), entries + count)?;
-        let rows = Dense::first(all, entries + count);
-        let centroids = Dense::first(all, entries);
-
-        let sample = sampled(count, NEIGHBOUR_SAMPLE).map(|row| entries + row).collect();
-        let found = search_among(centroids.view()?, all, sample, &Query::new(Metric::L2).top(1))?;
-
-        Ok(Input {
-            description: format!("{count} x {}, nearest of {entries} centroids", rows.dim()),
-            sha256: self.write_dense(&rows)?,
-            sample: found.iter().map(Found::with_copies_as_partners).collect(),
-            check: Check::Neighbours { rows, distance: Distance::Euclidean },
         })
     }
 
@@ -248,16 +181,14 @@ impl Source {
         Ok(Sha256::of(digests.as_bytes()))
     }
 
-    fn first_rows(&self, all: DenseView<'_>, columns: usize) -> io::Result<Dense> {
-        self.require("rows", all.rows(), self.scale.rows())?;
+    /// Writes out the first rows of the data, with all their columns or only the first.
+    fn first_rows(&self, count: usize, columns: Option<usize>) -> Result<Table, BenchError> {
+        let file = protocol::read_rows(&self.data)?;
+        let all = protocol::dense(&file)?;
+        let columns = columns.unwrap_or(all.dim());
+        self.require("rows", all.rows(), count)?;
         self.require("columns", all.dim(), columns)?;
-        Ok(Dense::copy(all.iter().take(self.scale.rows()).map(|row| &row[..columns]), columns))
-    }
-
-    fn write_dense(&self, rows: &Dense) -> Result<Sha256, BenchError> {
-        let path = self.folder.join(protocol::DENSE_ROWS);
-        protocol::write_dense(&path, rows.view()?)?;
-        Ok(Sha256::of_file(&path)?)
+        Table::write(Dense::copy(all.iter().take(count).map(|row| &row[..columns]), columns), &self.folder)
     }
 
     fn write_sparse(&self, rows: &SparseBatch<'_>) -> io::Result<Sha256> {
@@ -274,6 +205,109 @@ impl Source {
             return Err(io::Error::other(format!("{path} has {present} {what}, but the job needs {needed}")));
         }
         Ok(())
+    }
+}
+
+/// Dense rows that have been written to a folder. Several jobs can share them.
+#[derive(Clone)]
+pub(super) struct Table {
+    rows: Arc<Dense>,
+    sha256: Sha256,
+}
+
+impl Table {
+    pub fn write(rows: Dense, folder: &Path) -> Result<Self, BenchError> {
+        let path = folder.join(protocol::DENSE_ROWS);
+        protocol::write_dense(&path, rows.view()?)?;
+        Ok(Self { rows: Arc::new(rows), sha256: Sha256::of_file(&path)? })
+    }
+
+    /// The input of a task on these rows.
+    pub fn input(&self, task: Task) -> Result<Input, BenchError> {
+        let count = self.rows.rows();
+        let dim = self.rows.dim();
+        match task {
+            Task::Neighbours { metric, k, .. } => self.neighbours(metric, k),
+            Task::Queries { rows, metric, k } => {
+                let by = Metric::from(metric);
+                let description =
+                    format!("{} queries in {rows} x {dim}, {k} neighbours by {by}", count - rows);
+                self.queries(description, rows, metric, k)
+            }
+            Task::SingleQueries { rows, k } => {
+                let description =
+                    format!("{} single queries in {rows} x {dim}, {k} neighbours", count - rows);
+                self.queries(description, rows, Distance::Cosine, k)
+            }
+            Task::Labels { rows, entries } => {
+                let description = format!("{rows} x {dim}, nearest of {entries} centroids");
+                self.queries(description, entries, Distance::Euclidean, 1)
+            }
+            Task::DensePairs { threshold } => {
+                let sample = self.within(threshold)?.iter().map(Found::with_copies_apart).collect();
+                Ok(self.with(format!("{count} x {dim}, pairs at cosine {threshold}"), sample, Check::Pairs))
+            }
+            Task::Duplicates { threshold } => {
+                let sample = self.within(threshold)?.iter().map(Found::with_copies_as_partners).collect();
+                Ok(self.with(
+                    format!("{count} x {dim}, duplicates at cosine {threshold}"),
+                    sample,
+                    Check::Duplicates,
+                ))
+            }
+            Task::Rounds { rows, entries, rounds } => {
+                let held_out = Dense::copy(self.rows.iter().skip(rows), dim);
+                let description = format!("{rows} x {dim}, {entries} centroids, {rounds} rounds");
+                Ok(self.with(description, Vec::new(), Check::Codebook { held_out, entries }))
+            }
+            Task::Conflicts { rows } => {
+                Ok(self.with(format!("all pairs of {rows} deltas of {dim}"), Vec::new(), Check::DigestOnly))
+            }
+            Task::Validation { window, blocks, deltas } => {
+                let description =
+                    format!("{blocks} blocks of {deltas} deltas of {dim}, a window of {window}");
+                Ok(self.with(description, Vec::new(), Check::DigestOnly))
+            }
+            _ => Err(io::Error::other(format!("{task:?} does not take one table of dense rows")).into()),
+        }
+    }
+
+    fn with(&self, description: String, sample: Vec<ExactAnswer>, check: Check) -> Input {
+        Input { description, sha256: self.sha256, sample, check }
+    }
+
+    fn neighbours(&self, distance: Distance, k: usize) -> Result<Input, BenchError> {
+        let rows = self.rows.view()?;
+        let metric = Metric::from(distance);
+        let found = search_dense(rows, NEIGHBOUR_SAMPLE, &Query::new(metric).top(k + 1))?;
+        let mut sample: Vec<_> = found.iter().map(Found::with_copies_as_partners).collect();
+        for exact in &mut sample {
+            exact.partners.truncate(k);
+        }
+
+        let description = format!("{} x {}, {k} neighbours by {metric}", rows.rows(), rows.dim());
+        Ok(self.with(description, sample, Check::Neighbours { rows: Arc::clone(&self.rows), distance }))
+    }
+
+    /// The first `count` rows are searched for all the others.
+    fn queries(
+        &self,
+        description: String,
+        count: usize,
+        distance: Distance,
+        k: usize,
+    ) -> Result<Input, BenchError> {
+        let rows = self.rows.view()?;
+        let corpus = DenseView::new(&self.rows.values()[..count * rows.dim()], count, rows.dim())?;
+        let sample = sampled(rows.rows() - count, NEIGHBOUR_SAMPLE).map(|query| count + query).collect();
+        let found = search_among(corpus, rows, sample, &Query::new(distance.into()).top(k))?;
+
+        let sample = found.iter().map(Found::with_copies_as_partners).collect();
+        Ok(self.with(description, sample, Check::Neighbours { rows: Arc::clone(&self.rows), distance }))
+    }
+
+    fn within(&self, threshold: f64) -> Result<Vec<Found>, BenchError> {
+        search_dense(self.rows.view()?, PAIR_SAMPLE, &Query::new(Metric::Cosine).within(decimal(threshold)?))
     }
 }
 

@@ -5,12 +5,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tensor_kernels::{KernelError, Metric, Threshold};
 
+use super::gpu::Device;
 use super::ours::{self, Call};
 use crate::error::BenchError;
 use crate::record::large::Scale;
 
-const ROWS: usize = 1_000_000;
-const NEIGHBOURS: usize = 15;
+pub(super) const ROWS: usize = 1_000_000;
+pub(super) const NEIGHBOURS: usize = 15;
 
 /// The one file that is shared with the everyday scoreboard.
 pub(super) const SENTENCES: &str = "sentences.npy";
@@ -25,7 +26,7 @@ const RECALL_TOLERANCE: f64 = 0.01;
 pub(super) struct Job {
     pub name: &'static str,
     pub task: Task,
-    /// The file or folder in the data directory.
+    /// The file or folder in the scoreboard's data directory. The jobs of a GPU have none.
     pub data: &'static str,
     pub contenders: Vec<Contender>,
 }
@@ -52,6 +53,16 @@ pub(super) enum Task {
     Documents { shingle_words: usize, threshold: f64 },
     /// Drops each vector of some Parquet shards that has at least this cosine with an earlier, kept one.
     Shards { threshold: f64, memory_mib: usize },
+    /// As `Queries`, but by cosine and one at a time, in rows that have been searched before.
+    SingleQueries { rows: usize, k: usize },
+    /// Drops each row that has at least this cosine with an earlier, kept one.
+    Duplicates { threshold: f64 },
+    /// So many rounds of Lloyd's method on the first `rows` rows, from the first `entries` of them.
+    Rounds { rows: usize, entries: usize, rounds: usize },
+    /// The conflict classes of all pairs of the first `rows` rows, as deltas.
+    Conflicts { rows: usize },
+    /// Compares blocks of new deltas with a window of the first `window` rows, as a node does.
+    Validation { window: usize, blocks: usize, deltas: usize },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -81,6 +92,8 @@ pub(super) enum Contender {
     /// A dense join of ours that would pass the time limit. It gets only the first `rows` rows, and its time is scaled
     /// by the number of pairs.
     ScaledJoin { method: Method, rows: usize },
+    /// Our exact method for the task, on this device.
+    OnDevice(Device),
     /// Our whole `dedupe` command. A lower recall is a wrong result.
     DedupeCommand { min_recall: f64 },
     /// The adapter for this package in `bench/peers/large_peers.py`, and the numbers that it is tuned by.
@@ -95,7 +108,9 @@ impl Contender {
     pub const fn package(&self) -> Option<&'static str> {
         match self {
             Self::Peer { package, .. } | Self::SampledPeer { package, .. } => Some(package),
-            Self::Kernel(_) | Self::ScaledJoin { .. } | Self::DedupeCommand { .. } => None,
+            Self::Kernel(_) | Self::ScaledJoin { .. } | Self::OnDevice(_) | Self::DedupeCommand { .. } => {
+                None
+            }
         }
     }
 }
@@ -123,7 +138,7 @@ const LOCAL_WITH_LABELS: Contender = exact("local, with labels", ours::local_wit
 const LOCAL_ROUNDS_ONLY: Contender = exact("local, no labels or full round", ours::local_rounds_only);
 const EXACT_LABELS: Contender = exact("exact labels", ours::exact_labels);
 
-fn all(scale: Scale) -> Vec<Job> {
+pub(super) fn all(scale: Scale) -> Vec<Job> {
     [searches(scale), queries(scale), codebooks(scale), texts(scale)].into_iter().flatten().collect()
 }
 
@@ -301,7 +316,7 @@ fn exact_dense_join(scale: Scale) -> Contender {
     }
 }
 
-fn peer(package: &'static str) -> Contender {
+pub(super) fn peer(package: &'static str) -> Contender {
     Contender::Peer { package, tuning: Vec::new() }
 }
 
@@ -310,8 +325,7 @@ fn tuned_peer(package: &'static str, setting: &'static str, value: f64) -> Conte
 }
 
 /// The jobs whose name contains one of the filter's comma-separated parts. Each part must match a job.
-pub(super) fn selected(scale: Scale, filter: Option<&str>) -> Result<Vec<Job>, BenchError> {
-    let mut jobs = all(scale);
+pub(super) fn selected(mut jobs: Vec<Job>, filter: Option<&str>) -> Result<Vec<Job>, BenchError> {
     let Some(filter) = filter else { return Ok(jobs) };
 
     for part in filter.split(',') {
@@ -333,6 +347,16 @@ pub(super) fn method(job_name: &str, method_name: &str) -> Option<Method> {
 }
 
 impl Scale {
+    pub(super) const fn from_flags(is_quick: bool, is_tenth: bool) -> Self {
+        if is_quick {
+            Self::Quick
+        } else if is_tenth {
+            Self::Tenth
+        } else {
+            Self::Full
+        }
+    }
+
     /// This scale's part of a number of rows, entries or shards.
     pub(super) fn of(self, count: usize) -> usize {
         let divisor = match self {

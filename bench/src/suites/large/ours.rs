@@ -2,19 +2,18 @@
 //!
 //! To add a method, write a [`Call`] here and list it among a job's contenders in `jobs.rs`.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use tensor_datasets::files::Rows;
 use tensor_kernels::{
     AlignedBuf, Codebook, DensePairs, DenseRows, KMeansFitOptions, Kernels, LocalKMeansOptions, Metric,
-    Neighbor, Pairs, RecallTarget, ScoredPair, SearchRows, Similarity, SparseJoinOptions, SparseMetric,
-    Threads, Wanted,
+    Pairs, RecallTarget, SearchRows, Similarity, SparseJoinOptions, SparseMetric, Threads, Wanted,
 };
 
+use super::answer::Answer;
 use super::jobs::{self, JOIN_RECALL, SEARCH_RECALL, Task, decimal};
-use super::protocol::{self, ExactAnswer, Message, Request, dense};
+use super::protocol::{self, Message, Request, dense};
 use crate::error::BenchError;
 use crate::harness::inputs::Dense;
 
@@ -23,21 +22,6 @@ const LLOYD_ITERATIONS: usize = 25;
 
 /// The timed part of a method.
 pub(super) type Call = fn(&Kernels, &Rows, Task) -> Result<Answer, BenchError>;
-
-/// The whole result of a job, in memory.
-pub(super) enum Answer {
-    /// The lists of the rows from `first_row` on.
-    Neighbours {
-        first_row: usize,
-        lists: Vec<Vec<Neighbor>>,
-    },
-    Pairs(Vec<ScoredPair>),
-    Centroids(Codebook),
-    Labels {
-        first_row: usize,
-        labels: Vec<u32>,
-    },
-}
 
 pub(super) fn exact_neighbours(kernels: &Kernels, rows: &Rows, task: Task) -> Result<Answer, BenchError> {
     let Task::Neighbours { metric, k, .. } = task else { return Err(unsupported(task)) };
@@ -73,7 +57,7 @@ pub(super) fn approximate_queries(kernels: &Kernels, rows: &Rows, task: Task) ->
     Ok(Answer::Neighbours { first_row, lists: run.value.found })
 }
 
-fn split(all: SearchRows<'_>, first_query: usize) -> [SearchRows<'_>; 2] {
+pub(super) fn split(all: SearchRows<'_>, first_query: usize) -> [SearchRows<'_>; 2] {
     [all.slice(0..first_query), all.slice(first_query..all.rows())]
 }
 
@@ -161,7 +145,7 @@ pub(super) fn exact_labels(kernels: &Kernels, rows: &Rows, task: Task) -> Result
     Ok(Answer::Labels { first_row: entries, labels: run.value })
 }
 
-fn unsupported(task: Task) -> BenchError {
+pub(super) fn unsupported(task: Task) -> BenchError {
     io::Error::other(format!("this method cannot compute {task:?}")).into()
 }
 
@@ -192,11 +176,11 @@ pub(crate) fn run_child(options: &ChildOptions, out: &mut impl Write) -> Result<
 
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let settings = format!("{}, {}", method.name, kernels.level());
-    send(&Message::Ready { version, settings }, out)?;
+    Message::Ready { version, settings }.send(out)?;
     let answer = (method.call)(&kernels, &rows, request.task)?;
-    send(&Message::Done, out)?;
+    Message::Done.send(out)?;
 
-    Ok(save(&answer, &request.sample, folder)?)
+    Ok(answer.save(&request.sample, folder)?)
 }
 
 fn first_rows(rows: &Rows, count: usize) -> Result<Rows, BenchError> {
@@ -205,42 +189,4 @@ fn first_rows(rows: &Rows, count: usize) -> Result<Rows, BenchError> {
         copy.copy_from_slice(row);
     }
     Ok(Rows::Dense(DenseRows::new(values, count, rows.dim())?))
-}
-
-fn send(message: &Message, out: &mut impl Write) -> io::Result<()> {
-    writeln!(out, "{}", serde_json::to_string(message)?)?;
-    out.flush()?;
-
-    if io::stdin().read_line(&mut String::new())? == 0 {
-        return Err(io::Error::other("the parent process has ended"));
-    }
-    Ok(())
-}
-
-fn save(answer: &Answer, sample: &[ExactAnswer], folder: &Path) -> io::Result<()> {
-    let mut lists: BTreeMap<usize, Vec<u32>> = sample.iter().map(|exact| (exact.row, Vec::new())).collect();
-    match answer {
-        Answer::Centroids(codebook) => {
-            return protocol::write_dense(&folder.join(protocol::CENTROIDS), codebook.view());
-        }
-        Answer::Neighbours { first_row, lists: neighbours } => {
-            for (&row, list) in &mut lists {
-                list.extend(neighbours[row - first_row].iter().map(|neighbour| neighbour.row));
-            }
-        }
-        Answer::Labels { first_row, labels } => {
-            for (&row, list) in &mut lists {
-                list.push(labels[row - first_row]);
-            }
-        }
-        Answer::Pairs(pairs) => {
-            for pair in pairs {
-                lists.entry(pair.left as usize).and_modify(|list| list.push(pair.right));
-                lists.entry(pair.right as usize).and_modify(|list| list.push(pair.left));
-            }
-        }
-    }
-
-    let in_order: Vec<_> = sample.iter().map(|exact| &lists[&exact.row]).collect();
-    protocol::write_json(&folder.join(protocol::LISTS), &in_order)
 }

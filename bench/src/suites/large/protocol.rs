@@ -31,6 +31,8 @@ pub(super) const LISTS: &str = "out/lists.json";
 pub(super) const CENTROIDS: &str = "out/centroids.npy";
 pub(super) const KEPT: &str = "out/kept.jsonl";
 pub(super) const KEPT_SHARDS: &str = "out/kept/";
+/// The [`AnswerReport`](crate::record::large::AnswerReport) of a run on a chosen device.
+pub(super) const ANSWER: &str = "out/answer.json";
 /// An object with the field `row` for each dropped document.
 pub(super) const REMOVED: &str = "out/removed.jsonl";
 
@@ -81,6 +83,19 @@ pub(super) enum Message {
     Done,
     /// The contender is not installed.
     Skipped { reason: String },
+}
+
+impl Message {
+    /// Sends this to the harness, and waits until it has read its clocks.
+    pub fn send(&self, out: &mut impl Write) -> io::Result<()> {
+        writeln!(out, "{}", serde_json::to_string(self)?)?;
+        out.flush()?;
+
+        if io::stdin().read_line(&mut String::new())? == 0 {
+            return Err(io::Error::other("the parent process has ended"));
+        }
+        Ok(())
+    }
 }
 
 pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<T> {

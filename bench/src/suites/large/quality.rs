@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 use std::{fs, io};
 
 use serde::Deserialize;
@@ -19,11 +20,19 @@ pub(super) const TIE: f64 = 1e-6;
 
 /// How a job's answers are scored, with the rows that this takes.
 pub(super) enum Check {
-    Neighbours { rows: Dense, distance: Distance },
+    Neighbours {
+        rows: Arc<Dense>,
+        distance: Distance,
+    },
     Pairs,
     BestMatch,
-    Codebook { held_out: Dense, entries: usize },
+    Codebook {
+        held_out: Dense,
+        entries: usize,
+    },
     Duplicates,
+    /// Only our own answers exist, and they are compared with each other.
+    DigestOnly,
 }
 
 impl Check {
@@ -40,6 +49,7 @@ impl Check {
                 of_codebook(held_out.view()?, protocol::dense(&centroids)?, *entries)?
             }
             Self::Duplicates => of_duplicates(sample, &read_removed(folder)?),
+            Self::DigestOnly => Quality::default(),
         })
     }
 }
@@ -80,7 +90,9 @@ fn of_neighbours(
         let hits = found.into_iter().filter(|&other| other < rows.rows() && key(other) <= limit).count();
         recalls.push(hits as f64 / exact.partners.len() as f64);
     }
-    Quality { recall: mean(&recalls), ..Quality::default() }
+
+    let are_right: Vec<f64> = recalls.iter().map(|&recall| f64::from(recall == 1.0)).collect();
+    Quality { recall: mean(&recalls), right_lists: mean(&are_right), ..Quality::default() }
 }
 
 /// Lower is nearer.
@@ -177,6 +189,16 @@ mod tests {
         assert_eq!(recall(vec![1, 4, 2]), Some(0.5));
         assert_eq!(recall(vec![1, 1]), Some(0.5));
         assert_eq!(recall(vec![0, 99]), Some(0.0));
+    }
+
+    #[test]
+    fn a_list_is_right_only_with_all_its_neighbours() {
+        let rows = column(&[0.0, 1.0, 2.0, 9.0]);
+        let sample = [exact(0, &[1, 2]), exact(1, &[0, 2])];
+        let quality = of_neighbours(rows, Distance::Euclidean, &sample, &[vec![1, 2], vec![0, 3]]);
+
+        assert_eq!(quality.recall, Some(0.75));
+        assert_eq!(quality.right_lists, Some(0.5));
     }
 
     #[test]

@@ -26,6 +26,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("clusters.py", include_str!("../../../peers/clusters.py")),
     ("crew.py", include_str!("../../../peers/crew.py")),
     ("everyday.py", include_str!("../../../peers/everyday.py")),
+    ("gpu_peers.py", include_str!("../../../peers/gpu_peers.py")),
     ("indexes.py", include_str!("../../../peers/indexes.py")),
     ("int8.py", include_str!("../../../peers/int8.py")),
     ("intel.py", include_str!("../../../peers/intel.py")),
