@@ -61,6 +61,14 @@ pub enum AttemptError {
         /// The operating system's error.
         reason: String,
     },
+    /// TLS is missing or has failed, and only a change of configuration can fix that.
+    #[error("cannot reach {endpoint}: TLS: {reason}")]
+    Tls {
+        /// The node's endpoint.
+        endpoint: String,
+        /// What is wrong, and what to do.
+        reason: String,
+    },
     /// The connection broke, or the response timed out.
     #[error("{endpoint} did not respond: {reason}")]
     Broken {
@@ -97,14 +105,14 @@ impl AttemptError {
         Self::Problem { endpoint: endpoint.to_string().into(), problem, cause }
     }
 
-    pub(crate) fn is_tls_failure(&self) -> bool {
-        matches!(self, Self::NotConnected { reason, .. } if reason.starts_with(crate::tls::FAILURE))
+    pub(crate) const fn is_tls_failure(&self) -> bool {
+        matches!(self, Self::Tls { .. })
     }
 
     /// The kind of error, which tells the caller whether to retry.
     pub(crate) const fn kind(&self) -> Kind {
         match self {
-            Self::NotTried | Self::NotConnected { .. } => Kind::NothingDone,
+            Self::NotTried | Self::NotConnected { .. } | Self::Tls { .. } => Kind::NothingDone,
             Self::Broken { .. } | Self::Unintelligible { .. } => Kind::Unknown,
             Self::Problem { problem, .. } => problem.kind(),
         }

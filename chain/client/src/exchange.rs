@@ -148,9 +148,10 @@ impl Exchange {
         deadline: Instant,
     ) -> Result<Body, AttemptError> {
         let not_sent = |reason| AttemptError::NotConnected { endpoint: endpoint.to_string(), reason };
+        let tls_failure = |reason| AttemptError::Tls { endpoint: endpoint.to_string(), reason };
         if !self.may_send(request, endpoint) {
             let reason = "a token is sent in the clear only to a loopback address; use an https:// endpoint";
-            return Err(not_sent(format!("{}{reason}", tls::FAILURE)));
+            return Err(tls_failure(reason.to_owned()));
         }
         let message = request
             .to_http(endpoint, self.token(request, endpoint))
@@ -162,7 +163,10 @@ impl Exchange {
                     self.config.attempt_timeout.min(deadline.saturating_duration_since(Instant::now()));
                 // Boxed: it is rare, and would be the largest part of every request's future.
                 let opened = Box::pin(timeout(within, self.connect(endpoint, within))).await;
-                opened.unwrap_or_else(|late| Err(late.into())).map_err(|error| not_sent(error.to_string()))?
+                opened.unwrap_or_else(|late| Err(late.into())).map_err(|error| match error.downcast() {
+                    Ok(tls::Misconfigured(reason)) => tls_failure(reason),
+                    Err(error) => not_sent(error.to_string()),
+                })?
             }
         };
         match timeout_at(deadline, connection.send(message)).await {
@@ -335,12 +339,15 @@ impl<'e> Attempts<'e> {
         let leader = leader_named(&endpoint, &error)
             .filter(|leader| !self.led && !self.is_pinned() && self.exchange.may_send(self.request, leader));
         match &error {
-            AttemptError::NotConnected { .. } if self.unreached.contains(&endpoint) => {}
-            AttemptError::NotConnected { .. } => self.unreached.push(endpoint.clone()),
+            AttemptError::NotConnected { .. } | AttemptError::Tls { .. }
+                if self.unreached.contains(&endpoint) => {}
+            AttemptError::NotConnected { .. } | AttemptError::Tls { .. } => {
+                self.unreached.push(endpoint.clone())
+            }
             _ => self.unreached.clear(),
         }
         // A node's error or a TLS failure says more than that another node is down.
-        let is_down = matches!(error, AttemptError::NotConnected { .. }) && !error.is_tls_failure();
+        let is_down = matches!(error, AttemptError::NotConnected { .. });
         if !(is_down && (matches!(self.last, AttemptError::Problem { .. }) || self.last.is_tls_failure())) {
             self.last = error;
         }

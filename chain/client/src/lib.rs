@@ -8,7 +8,6 @@
 
 #[doc(hidden)]
 pub mod answers;
-#[doc(hidden)]
 pub mod at;
 pub mod blocking;
 pub mod text;

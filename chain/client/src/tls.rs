@@ -11,8 +11,10 @@ use tokio_rustls::TlsConnector;
 
 use crate::socket::Stream;
 
-/// Begins the reason of every failure that only a change of configuration can fix.
-pub(crate) const FAILURE: &str = "TLS: ";
+/// A failure that only a change of configuration can fix. It travels inside the I/O error of connecting.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Misconfigured(pub(crate) String);
 
 /// The CAs that a node's certificate may come from.
 #[derive(Debug, Clone)]
@@ -75,7 +77,7 @@ pub(crate) async fn connect(
 }
 
 fn failure(reason: impl Display) -> io::Error {
-    io::Error::other(format!("{FAILURE}{reason}"))
+    io::Error::other(Misconfigured(reason.to_string()))
 }
 
 /// What the user can do about a failed handshake, or `None` if a retry may succeed.
