@@ -201,9 +201,10 @@ fn refuses_what_it_cannot_cluster() {
 fn no_more_centroids_than_distinct_rows() {
     // Five copies each of three rows; the zero row and −0.0 are one.
     let data: Vec<f32> = [[0.0, -0.0], [3.0, 4.0], [-1.0, 0.0]].repeat(5).concat();
-    for metric in [Metric::L2, Metric::Cosine] {
+    // By cosine a zero row has no direction. It gets no centroid, and is at distance 1 from all.
+    for (metric, expected) in [(Metric::L2, (3, 0.0)), (Metric::Cosine, (2, 5.0))] {
         let result = kmeans(&data, 2, options(100, metric));
-        assert_eq!((result.codebook.len(), result.inertia), (3, 0.0), "{metric}");
+        assert_eq!((result.codebook.len(), result.inertia), expected, "{metric}");
         assert!((3..15).all(|row| result.assignments[row] == result.assignments[row % 3]));
     }
     let codes: Vec<i8> = data.iter().map(|&x| x as i8).collect();

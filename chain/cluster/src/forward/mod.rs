@@ -159,7 +159,7 @@ impl Forwarder {
     /// # Errors
     /// [`NotLeader`](SubmitError::NotLeader) without a leader if none took the write within [`LEADER_WAIT`].
     pub async fn submit(&self, write: Write) -> WriteResult {
-        self.submit_many(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown))
+        self.submit_many(vec![write]).await.pop().unwrap_or(Err(SubmitError::Unknown))
     }
 
     /// Like [`Replica::submit_many`], on any member.

@@ -381,7 +381,7 @@ pub(super) async fn run(
             // End every write: one that stayed in flight would block the rest of its request forever.
             callers
                 .into_iter()
-                .for_each(|caller| caller.end(outcomes.next().unwrap_or_else(|| Err(SubmitError::Unknown))));
+                .for_each(|caller| caller.end(outcomes.next().unwrap_or(Err(SubmitError::Unknown))));
             (writes, proposed.elapsed())
         });
     }

@@ -127,7 +127,7 @@ async fn a_node_without_a_replica_writes_once_reads_and_waits_for_locks() {
     let first = submit(&other, put("a", "first"), session).await.unwrap();
     assert_eq!(submit(&host, put("a", "first"), session).await, Ok(first));
     let made_up = Some(SessionRequest { client: client + 1_000_000, sequence: 1 });
-    assert_eq!(submit(&other, put("a", "never"), made_up).await, Err(SubmitError::SessionExpired.into()));
+    assert_eq!(submit(&other, put("a", "never"), made_up).await, Err(SubmitError::SessionExpired));
     assert_eq!(other.shards.read(&key("a")).await, Ok(Some("first".into())));
     assert_eq!(host.shards.root().replica().chain().get(&key("a")).unwrap(), None);
 
@@ -152,7 +152,7 @@ async fn a_lock_that_stays_and_a_missing_token_are_reported() {
     assert_eq!(other.shards.read(&key("b")).await, Ok(None));
     let session =
         Some(SessionRequest { client: other.shards.root().open_session().await.unwrap(), sequence: 1 });
-    assert_eq!(submit(&other, put("a", "plain"), session).await, Err(SubmitError::Busy.into()));
+    assert_eq!(submit(&other, put("a", "plain"), session).await, Err(SubmitError::Busy));
     host.shards.propose(1, finish).await.unwrap();
     assert_eq!(other.shards.read(&key("a")).await, Ok(Some("prepared".into())));
     submit(&other, put("a", "plain"), session).await.expect("the sequence number is not used up");

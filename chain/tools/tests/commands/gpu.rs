@@ -11,7 +11,7 @@ fn has_adapter() -> bool {
     let Err(error) = tensor_kernels::gpu::adapters() else { return true };
     assert!(std::env::var_os("REQUIRE_GPU").is_none(), "{error}");
     // The test runner would hide the output of a macro.
-    writeln!(std::io::stderr(), "SKIPPED: {error}; nothing was tested on a GPU").unwrap();
+    let _ = writeln!(std::io::stderr(), "SKIPPED: {error}; nothing was tested on a GPU");
     false
 }
 

@@ -70,7 +70,7 @@ fn check(backends: &[Kernels], rows: DenseView<'_>, metric: Metric, threshold: &
     for (number, density) in densities(rows.rows()).iter().enumerate() {
         let expected = by_definition(rows.rows(), &pairs, density);
         for kernels in backends {
-            let found = dense_groups(&kernels, rows.into(), metric, threshold, density).unwrap().value;
+            let found = dense_groups(kernels, rows.into(), metric, threshold, density).unwrap().value;
             assert!(found == expected, "{kernels:?}, {} columns, {metric} {threshold}, {number}", rows.dim());
         }
     }

@@ -198,7 +198,7 @@ fn groups_count_each_pair_once_in_any_turns() {
     for least in [6, 7] {
         let density = Density::of_rows(least);
         check_turns(|kernels| {
-            let run = dense_groups(&kernels, rows.into(), Metric::Cosine, threshold, &density).unwrap();
+            let run = dense_groups(kernels, rows.into(), Metric::Cosine, threshold, &density).unwrap();
             assert!((0..ROWS).all(|row| run.value.is_core(row) == (weights[row] >= least)));
             run
         });

@@ -21,7 +21,7 @@ impl Replica {
     /// # Errors
     /// See [`SubmitError`] for whether the write may have been applied.
     pub async fn submit(&self, write: Write) -> WriteResult {
-        self.submit_many(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown))
+        self.submit_many(vec![write]).await.pop().unwrap_or(Err(SubmitError::Unknown))
     }
 
     /// Replicates and applies several writes, and returns one result for each, in order. Writes to the same
