@@ -302,6 +302,13 @@ fn a_record_of_format_1_is_rendered() {
     }
 }
 
+#[test]
+fn a_record_of_format_2_is_rendered() {
+    let record = Path::new(FIXTURE).with_file_name("large-v2.json");
+    let markdown = succeeded(&bench(Path::new("."), &["report", record.to_str().unwrap(), "--markdown"]));
+    assert_eq!(markdown, fs::read_to_string(record.with_extension("md")).unwrap());
+}
+
 /// The saved result of one of our methods.
 fn finished(settings: &str, seconds: f64) -> Value {
     let usage = json!({"wall_s": seconds, "cpu_s": seconds, "peak_bytes": 0, "added_bytes": 0});
