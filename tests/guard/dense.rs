@@ -2,7 +2,7 @@
 
 use tensor_kernels::{
     ByteView, Codebook, CosineRows, DenseView, HalfKind, HalfView, Int8Mode, Int8Rows, KMeansCodesOptions,
-    KMeansOptions, KMeansStream, Metric, RowMask, SearchOptions, StreamRate, Thresholds, Wanted,
+    KMeansOptions, KMeansStream, KernelError, Metric, RowMask, SearchOptions, StreamRate, Thresholds, Wanted,
 };
 
 use crate::inputs::{codes, halves, values};
@@ -166,7 +166,9 @@ fn kmeans() {
             let rows = Rows::new(place, shape(length));
             LEARNED.map(|metric| {
                 let options = KMeansOptions { k: 3, max_iterations: 2, seed: 7, metric };
-                kernels.kmeans(rows.view(), &options).unwrap().value
+                let trained = kernels.kmeans(rows.view(), &options).map(|run| run.value);
+                assert_eq!(trained.as_ref().err(), (rows.dim == 0).then_some(&KernelError::ZeroDimension));
+                trained
             })
         });
         sweep("kmeans_stream", longest, 4, |kernels, length, place| {
