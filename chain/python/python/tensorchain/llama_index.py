@@ -95,9 +95,7 @@ class TensorChainVectorStore(BasePydanticVectorStore):
         self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **delete_kwargs: Any
     ) -> None:
         if node_ids is not None or filters is not None and filters.filters:
-            self._target.delete(
-                lambda found: [found.delete(filter=part) for part in _selections(node_ids, filters)]
-            )
+            self._target.delete(lambda found: [found.delete(filter=part) for part in _selections(node_ids, filters)])
 
     def clear(self) -> None:
         self._target.delete(lambda found: found.delete(filter={}))
