@@ -64,7 +64,7 @@ impl Kernels {
     /// `k × dim` centroids and one assignment a row. Cost: O(rows · k · dim) an iteration.
     ///
     /// # Errors
-    /// [`Metric::Dot`], under which a longer centroid is always nearer.
+    /// [`Metric::Dot`], under which a longer centroid is always nearer; rows without any column.
     pub fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<Run<KMeans>, KernelError> {
         self.kmeans_fit(rows.into(), &options.into())
     }
