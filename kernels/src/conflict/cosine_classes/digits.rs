@@ -4,7 +4,7 @@
 //!
 //! | rows | code |
 //! |---|---|
-//! | f32 | round(a / s), s = max|aᵢ| / 32,639 |
+//! | f32 | round(a / s), s = max\|aᵢ\| / 32,639 |
 //! | deltas | the delta's own codes |
 //! | bytes | the byte is the high digit; there is no low one |
 //!

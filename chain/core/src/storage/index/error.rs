@@ -25,7 +25,7 @@ pub enum IndexError {
         /// Its length in bytes.
         got: usize,
     },
-    /// The input of [`Index::write_sorted`] is not sorted.
+    /// The input of [`Index::write_sorted`](super::Index::write_sorted) is not sorted.
     #[error("index changes are not sorted by key")]
     NotSorted,
     /// The index files are corrupt. The index must be rebuilt.
