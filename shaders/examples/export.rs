@@ -29,7 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for shader in SHADERS {
         fs::write(folder.join(format!("{}.wgsl", shader.name)), shader.source)?;
         let module = naga::front::wgsl::parse_str(shader.source)?;
-        let info = Validator::new(ValidationFlags::all(), Capabilities::empty()).validate(&module)?;
+        let info = Validator::new(ValidationFlags::all(), Capabilities::all()).validate(&module)?;
         for entry in shader.entries {
             let pipeline = spv::PipelineOptions {
                 shader_stage: ShaderStage::Compute,

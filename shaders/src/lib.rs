@@ -4,7 +4,8 @@
 //! needs. The tests check these declarations against the source and translate every shader for each operating system,
 //! so a broken shader fails even on a machine without a GPU.
 //!
-//! Everything here is integer arithmetic, which WGSL defines to the bit; a shader with a float in it fails the tests.
+//! Only the [`lists`] of candidates compute with floats, under an error bound. Everything else is integer arithmetic, which
+//! WGSL defines to the bit; any other shader with a float in it fails the tests.
 //!
 //! Shaders are compiled without loop bounding and without zeroing of workgroup memory. So every loop must end whatever
 //! the storage buffers hold, and a shader must write workgroup memory before it reads it.
@@ -12,14 +13,11 @@
 
 pub mod all_pairs;
 pub mod conflict_matrix;
-pub mod dense_join;
 pub mod int8;
 pub mod kmeans;
 pub mod kmeans_seeding;
-pub mod nearest;
+pub mod lists;
 pub mod pair_sums;
-pub mod ranked_search;
-pub mod search;
 pub mod sparse_join;
 pub mod tile;
 
@@ -71,7 +69,7 @@ pub enum Access {
 pub const MAX_BINDINGS: usize = 8;
 /// Maximum invocations of a workgroup.
 pub const MAX_INVOCATIONS: u32 = 256;
-/// Maximum bytes of workgroup memory.
+/// Maximum bytes of workgroup memory, for the shaders that every adapter must run.
 pub const MAX_SHARED_BYTES: u32 = 16 << 10;
 
 /// Every shader.
@@ -80,13 +78,13 @@ pub const SHADERS: &[&Shader] = &[
     &kmeans::SHADER,
     &kmeans_seeding::SHADER,
     &all_pairs::SHADER,
-    &nearest::SHADER,
     &int8::SHADER,
     &sparse_join::SHADER,
     &pair_sums::SHADER,
-    &ranked_search::SHADER,
-    &dense_join::SHADER,
-    &dense_join::BY_MAGNITUDE,
+    &lists::PLAIN,
+    &lists::MATRICES[0].shader,
+    &lists::MATRICES[1].shader,
+    &lists::SELECT,
 ];
 
 /// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.

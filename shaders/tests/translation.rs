@@ -1,5 +1,5 @@
-//! Every shader, without a graphics processor: it is valid on the least capable adapter, is what its declaration says,
-//! keeps to the common limits, has no float in it, and can be translated to what each operating system runs.
+//! Every shader, without a graphics processor: it is valid on the least capable adapter for it, is what its declaration says,
+//! keeps to the common limits, has floats only where they are bounded, and can be translated to what each operating system runs.
 #![forbid(unsafe_code)]
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
@@ -11,15 +11,22 @@ use naga::valid::{Capabilities, ModuleInfo, ValidationFlags, Validator};
 use naga::{
     AddressSpace, Block, Expression, Handle, Module, ShaderStage, Statement, StorageAccess, TypeInner,
 };
+use tensor_shaders::lists::{self, MATRIX_SHARED_BYTES};
 use tensor_shaders::{
     Access, Binding, Entry, MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES, SHADERS, Shader,
 };
 
-/// A source as naga reads it, valid without any capability beyond the baseline.
+fn uses_matrices(name: &str) -> bool {
+    lists::MATRICES.iter().any(|matrices| matrices.shader.name == name)
+}
+
+/// A source as naga reads it. Unless it uses matrices, it is valid with only what WebGPU requires of every adapter.
 fn parse(name: &str, source: &str) -> (Module, ModuleInfo) {
+    let capabilities =
+        if uses_matrices(name) { Capabilities::all() } else { Capabilities::SHADER_FLOAT16_IN_FLOAT32 };
     let module = naga::front::wgsl::parse_str(source)
         .unwrap_or_else(|error| panic!("{name}: {}", error.emit_to_string(source)));
-    let info = Validator::new(ValidationFlags::all(), Capabilities::empty())
+    let info = Validator::new(ValidationFlags::all(), capabilities)
         .validate(&module)
         .unwrap_or_else(|error| panic!("{name}: {}", error.emit_to_string(source)));
     (module, info)
@@ -95,7 +102,8 @@ fn every_adapter_has_what_a_shader_asks_for() {
         let shared =
             module.global_variables.iter().filter(|(_, global)| global.space == AddressSpace::WorkGroup);
         let bytes: u32 = shared.map(|(_, global)| module.types[global.ty].inner.size(module.to_ctx())).sum();
-        assert!(bytes <= MAX_SHARED_BYTES, "{}: {bytes} bytes shared", shader.name);
+        let most = if uses_matrices(shader.name) { MATRIX_SHARED_BYTES } else { MAX_SHARED_BYTES };
+        assert!(bytes <= most, "{}: {bytes} bytes shared", shader.name);
     }
 }
 
@@ -120,9 +128,11 @@ fn has_floats(words: &[u32]) -> bool {
 }
 
 #[test]
-fn no_shader_computes_with_floats() {
+fn only_the_lists_of_candidates_compute_with_floats() {
     for (shader, module, info) in parsed() {
-        assert!(!has_floats(&spirv(module, info)), "{} has a float in it", shader.name);
+        let is_bounded =
+            uses_matrices(shader.name) || [lists::PLAIN.name, lists::SELECT.name].contains(&shader.name);
+        assert_eq!(has_floats(&spirv(module, info)), is_bounded, "{}", shader.name);
     }
 }
 
@@ -191,7 +201,7 @@ fn no_shader_assigns_a_vector_component_through_a_variable_index() {
 
 #[test]
 fn every_shader_becomes_spirv_msl_hlsl_and_glsl() {
-    for (shader, module, info) in parsed() {
+    for (shader, module, info) in parsed().filter(|(shader, ..)| !uses_matrices(shader.name)) {
         assert!(!spirv(module, info).is_empty());
         let options = msl::Options { lang_version: (2, 1), ..msl::Options::default() };
         let (text, _) = msl::write_string(module, info, &options, &msl::PipelineOptions::default()).unwrap();
@@ -215,4 +225,14 @@ fn every_shader_becomes_spirv_msl_hlsl_and_glsl() {
             assert!(text.contains("void main()"));
         }
     }
+}
+
+/// DX12 and OpenGL have no cooperative matrices, and Metal has only those of side 8.
+#[test]
+fn the_matrices_of_side_8_become_msl() {
+    let shader = lists::MATRICES.iter().find(|matrices| matrices.side == 8).unwrap().shader;
+    let (module, info) = parse(shader.name, shader.source);
+    let options = msl::Options { lang_version: (2, 3), ..msl::Options::default() };
+    let (text, _) = msl::write_string(&module, &info, &options, &msl::PipelineOptions::default()).unwrap();
+    assert!(text.contains("simdgroup_multiply_accumulate"));
 }

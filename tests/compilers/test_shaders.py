@@ -16,13 +16,16 @@ from playwright.sync_api import sync_playwright
 FOLDER = Path(os.environ["EXPORTED_SHADERS"])
 SOURCES = sorted(path.name for path in FOLDER.glob("*.wgsl"))
 ENTRY_POINTS = sorted(path.name for path in FOLDER.glob("*.spv"))
+# Cooperative matrices are an extension of wgpu's, which neither Tint nor older releases of Mesa compile.
+PORTABLE_SOURCES = [name for name in SOURCES if not name.startswith("matrices_")]
+PORTABLE_ENTRY_POINTS = [name for name in ENTRY_POINTS if not name.startswith("matrices_")]
 
 # RDNA 2 and 3 have an instruction for the packed dot product, and the older families do not.
 RDNA = ["navi21", "gfx1100"]
 FAMILIES = [*RDNA, "vega10", "polaris10"]
 MOST_INSTRUCTIONS_PER_PRODUCT = 1.1
 # The entry points whose main loop is that of tile.wgsl on bytes.
-TILED = re.compile(r".*\.(scan|assign|shortlist)\.spv|.*_join\.pairs\.spv")
+TILED = re.compile(r".*\.assign\.spv|.*_join\.pairs\.spv")
 
 COMPILE = """async code => {
     window.device ??= await (await navigator.gpu.requestAdapter()).requestDevice();
@@ -90,7 +93,7 @@ def test_spirv_is_valid(name):
     assert spirv_val(FOLDER / name) == 0
 
 
-@pytest.mark.parametrize("name", SOURCES)
+@pytest.mark.parametrize("name", PORTABLE_SOURCES)
 def test_tint_has_no_objection(tint, name):
     assert tint((FOLDER / name).read_text(encoding="utf-8")) == []
 
@@ -98,12 +101,12 @@ def test_tint_has_no_objection(tint, name):
 def test_both_validators_refuse_a_damaged_shader(tint, tmp_path):
     (tmp_path / "cut.spv").write_bytes((FOLDER / ENTRY_POINTS[0]).read_bytes()[:-4])
     assert spirv_val(tmp_path / "cut.spv") != 0
-    source = (FOLDER / "dense_join.wgsl").read_text(encoding="utf-8")
+    source = (FOLDER / "sparse_join.wgsl").read_text(encoding="utf-8")
     assert "uniform control flow" in tint(source.replace("first < words", "first < words + local.x"))[0]
 
 
 @pytest.mark.parametrize("family", FAMILIES)
-@pytest.mark.parametrize("name", ENTRY_POINTS)
+@pytest.mark.parametrize("name", PORTABLE_ENTRY_POINTS)
 def test_no_register_is_spilled(aco, name, family):
     statistics, _ = aco(name, family)
     assert [statistics[key] for key in ("Spilled SGPRs", "Spilled VGPRs", "Scratch size")] == [0, 0, 0]

@@ -77,7 +77,7 @@ fn conflicts_at_a_high_threshold_take_the_join_with_both_signs() {
 #[test]
 fn rows_that_exceed_the_memory_go_in_pieces() {
     let Some(gpu) = open(Options { memory_bytes: 4 << 20, ..options() }) else { return };
-    // 5 MB of codes.
+    // 10 MB in float16.
     let (gpu, data) = (Arc::new(gpu), floats(20_000 * 250, 4));
     let pairs = DensePairs::between(view(&data[19_970 * 250..], 250), view(&data, 250)).unwrap();
     assert!(
@@ -88,7 +88,7 @@ fn rows_that_exceed_the_memory_go_in_pieces() {
 
 #[test]
 fn a_stream_can_be_stopped_or_cancelled_and_outlives_the_device() {
-    // Strips of one tile, so five chunks.
+    // Small batches, so several chunks.
     let Some(gpu) = open(Options { work: Some(1), ..options() }) else { return };
     let (gpu, data, threshold) = (Arc::new(gpu), values(300, 9, 5), "0.8".parse().unwrap());
     let (kernels, pairs) = (kernels(Arc::clone(&gpu)), DensePairs::of(view(&data, 9)));

@@ -44,10 +44,10 @@ fn a_wrong_list_in_either_step_is_caught() {
     for operation in ["kmeans", "quantize"] {
         let is_broken = Arc::new(AtomicBool::new(false));
         let switch = Arc::clone(&is_broken);
-        // The first entry in the list of the first row.
+        // The first candidate, unless the lists are those of a search for many neighbours. A head has four words.
         let tamper = move |readings: &mut Vec<Vec<u32>>| {
-            if switch.load(Relaxed) {
-                readings[0][3] ^= 1;
+            if switch.load(Relaxed) && (readings[1][0] as usize) < readings[2].len() {
+                readings[3][0] ^= 1;
             }
         };
         let Some(gpu) = open(Options { tamper: Some(Arc::new(tamper)), ..options() }) else { return };

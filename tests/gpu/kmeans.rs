@@ -107,7 +107,13 @@ fn f32_rows_with_zeros_duplicates_and_an_outlier() {
         for metric in [Metric::L2, Metric::Cosine] {
             let options = KMeansOptions { k, max_iterations: 4, seed: 3, metric };
             let train = |kernels: &Kernels| kernels.kmeans(view(&values, dim), &options).unwrap();
-            assert_eq!(by_gpu(train(&gpu)), train(&oracle).value, "{rows} × {dim} by {metric:?}");
+            let trained = train(&oracle).value;
+            assert_eq!(by_gpu(train(&gpu)), trained, "{rows} × {dim} by {metric:?}");
+
+            let label = |kernels: &Kernels| {
+                kernels.kmeans_labels(&trained.codebook, view(&values, dim).into()).unwrap()
+            };
+            assert_eq!(by_gpu(label(&gpu)), label(&oracle).value, "{rows} × {dim} by {metric:?}");
         }
     }
 }

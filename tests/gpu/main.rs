@@ -13,6 +13,7 @@ mod int8;
 mod join_traffic;
 mod kmeans;
 mod large;
+mod lists;
 mod opening;
 mod quantize;
 mod rows;

@@ -1,9 +1,8 @@
 //! Codebook lookup with the device's candidates: the oracle's entries and scores.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use proptest::prelude::*;
-use tensor_kernels::gpu::Options;
 use tensor_kernels::{Codebook, ConsensusCodebook, DeltaBatch, Fallback, Kernels, Metric};
 
 use crate::rows::{awkward, bytes, deltas, floats, view};
@@ -41,8 +40,8 @@ fn f32_rows_of_every_shape_and_length() {
 fn equal_entries_go_to_the_lowest_however_many_they_are() {
     let Some(gpu) = shared() else { return };
     let gpu = kernels(gpu);
-    // Two copies fit a list; three that one invocation sees do not, nor do forty.
-    for (distinct, copies) in [(35, 2), (64, 3), (3, 40)] {
+    // Two copies fit a list, and a hundred take a second scan.
+    for (distinct, copies) in [(35, 2), (3, 100)] {
         check(&gpu, &floats(distinct * 4, 3).repeat(copies), &floats(70 * 4, 4), 4);
     }
 }
@@ -62,27 +61,18 @@ fn deltas_of_every_shape_and_exponent() {
 
 #[test]
 fn most_rows_get_a_short_list_even_far_from_the_origin() {
-    let counts = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&counts);
-    let watch = move |readings: &mut Vec<Vec<u32>>| {
-        seen.lock().unwrap().extend(readings.iter().flatten().skip(2).step_by(16).copied());
-    };
-    // One tile of rows in each submission.
-    let Some(gpu) = open(Options { work: Some(1), tamper: Some(Arc::new(watch)), ..options() }) else {
-        return;
-    };
-    let gpu = kernels(Arc::new(gpu));
+    let Some(device) = open(options()).map(Arc::new) else { return };
+    let gpu = kernels(Arc::clone(&device));
     check(&gpu, &floats(9, 1), &floats(9, 2), 3);
     for (metric, offset) in [(Metric::Dot, 0.0), (Metric::Cosine, 0.0), (Metric::L2, 1_000.0)] {
         let moved = |values: Vec<f32>| values.into_iter().map(|x| x + offset).collect::<Vec<_>>();
         let book = Codebook::new(metric, 100, 32, moved(floats(100 * 32, 7))).unwrap();
         let rows = moved(floats(192 * 32, 8));
         let ask = |kernels: &Kernels| kernels.quantize(&book, view(&rows, 32)).unwrap();
-        counts.lock().unwrap().clear();
+        let before = device.list_counts().candidates;
         assert_eq!(by_gpu(ask(&gpu)), ask(&Kernels::scalar().unwrap()).value);
-        let counts = counts.lock().unwrap();
-        assert_eq!(counts.len(), 192);
-        assert!(counts.iter().sum::<u32>() < 2 * 192, "{metric:?}: {counts:?}");
+        let candidates = device.list_counts().candidates - before;
+        assert!((192..220).contains(&candidates), "{metric:?}: {candidates}");
     }
 }
 

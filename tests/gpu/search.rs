@@ -1,4 +1,4 @@
-//! Searches on the device: the oracle's neighbours, whatever the shapes, strips and parts of the corpus.
+//! Searches on the device: the oracle's neighbours, whatever the shapes and pieces of the corpus.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -14,9 +14,9 @@ use crate::rows::{bytes, floats, scattered, view};
 use crate::{by_gpu, kernels, open, options, shared};
 
 pub const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
-/// Beside the sides of tiles and strips.
-const ROWS: [usize; 8] = [1, 2, 63, 64, 65, 255, 257, 700];
-const DIMS: [usize; 8] = [1, 3, 4, 63, 64, 65, 130, 384];
+/// Beside the sides of blocks and tiles.
+const ROWS: [usize; 8] = [1, 2, 15, 17, 127, 128, 257, 700];
+const DIMS: [usize; 8] = [1, 3, 8, 15, 16, 17, 130, 384];
 
 /// Values in −1..1, every fifth row nearly like the one before it, one row of zeros and one far larger than the others.
 pub fn values(rows: usize, dim: usize, seed: u32) -> Vec<f32> {
@@ -147,7 +147,7 @@ fn uint8_and_codes_with_offsets_are_searched_as_their_values() {
 #[test]
 #[ignore = "slow tier"]
 fn a_corpus_in_parts_is_searched_again_and_by_many_queries() {
-    // One strip a part, and more queries than are asked together.
+    // One tile in each submission.
     let Some(gpu) = open(Options { work: Some(1), ..options() }) else { return };
     let gpu = kernels(Arc::new(gpu));
     let (data, asked) = (values(900, 20, 3), values(300, 20, 4));
@@ -163,7 +163,7 @@ fn a_corpus_in_parts_is_searched_again_and_by_many_queries() {
 }
 
 #[test]
-fn long_strips() {
+fn many_short_rows() {
     let Some(gpu) = shared() else { return };
     let (rows, dim) = (66_000, 3);
     let (data, asked) = (values(rows, dim, 8), values(3, dim, 9));
@@ -179,7 +179,7 @@ fn long_strips() {
 fn more_rows_than_a_list_has_room_for_are_left_to_the_cpu_query_by_query() {
     let Some(gpu) = shared() else { return };
     // So many rows are the same, which fit the list of a second attempt or not. The second query is far from them.
-    for same in [5_000, 9_000] {
+    for same in [1_000, 9_000] {
         let mut data = vec![1.0f32; same as usize * 4];
         data.extend([0.0, 0.0, 0.0, -9.0, 0.0, 0.0, 0.0, -8.0]);
         let (queries, options) = (
@@ -197,7 +197,7 @@ fn more_rows_than_a_list_has_room_for_are_left_to_the_cpu_query_by_query() {
 fn both_scans_take_any_number_of_queries() {
     let Some(gpu) = shared() else { return };
     let (gpu, data, mask) = (kernels(gpu), floats(1_100 * 70, 1), RowMask::from_fn(1_100, |row| row % 3 > 0));
-    for (queries, metric) in [1, 4, 5, 8, 9, 65].into_iter().zip(METRICS.into_iter().cycle()) {
+    for (queries, metric) in [1, 4, 5, 16, 17, 129].into_iter().zip(METRICS.into_iter().cycle()) {
         let options = SearchOptions::new(metric, Wanted::Top(3)).only(&mask);
         check(&gpu, view(&data, 70).into(), view(&data[..queries * 70], 70).into(), &options);
     }
@@ -205,7 +205,7 @@ fn both_scans_take_any_number_of_queries() {
 
 #[test]
 fn a_corpus_that_exceeds_the_memory_is_searched_in_pieces() {
-    let Some(gpu) = open(Options { memory_bytes: 2 << 20, ..options() }) else { return };
+    let Some(gpu) = open(Options { memory_bytes: 1 << 20, ..options() }) else { return };
     // Each row has a copy in another piece, and the mask leaves the first piece empty.
     let (gpu, data, mask) = (
         kernels(Arc::new(gpu)),
@@ -289,7 +289,6 @@ fn a_threshold_of_any_precision_runs_there_with_or_without_k() {
     for metric in METRICS {
         for threshold in ["0.4", "1.5", "-0.123456789", "1e-300", "1e300", "-1e300"] {
             let within = Query::new(metric).within(threshold.parse().unwrap());
-            // The device applies a small k itself. With a larger one it applies the threshold.
             for query in [within, within.top(5), within.top(20), within.top(1_024)] {
                 let found = by_gpu(gpu.query(&corpus, queries, &query).unwrap());
                 assert_eq!(
@@ -306,13 +305,15 @@ fn a_threshold_of_any_precision_runs_there_with_or_without_k() {
 fn what_the_device_is_not_asked() {
     let Some(gpu) = shared() else { return };
     let gpu = kernels(gpu);
-    let data = values(300, 2, 1);
-    let corpus = DenseView::new(&data, 300, 2).unwrap();
-    let reason = |wanted| gpu.search(corpus, corpus, Metric::Dot, wanted).unwrap().info.fallback;
-    assert_eq!(reason(Wanted::Top(257)), Some(Fallback::NoVersion));
+    let data = values(1_100, 2, 1);
+    let corpus = DenseView::new(&data, 1_100, 2).unwrap();
+    let reason =
+        |wanted| gpu.search(corpus, view(&data[..64 * 2], 2), Metric::Dot, wanted).unwrap().info.fallback;
+    assert_eq!(reason(Wanted::Top(1_025)), Some(Fallback::NoVersion));
+    assert_eq!(reason(Wanted::Top(1_024)), None);
     assert_eq!(reason(Wanted::Top(0)), Some(Fallback::TooFew));
     assert_eq!(reason(Wanted::Top(1)), None);
-    // Rows that are not kept are not worth coding for few queries.
+    // Rows that are not kept are not worth packing for few queries.
     let few = DenseView::new(&data[..2], 1, 2).unwrap();
     let run = gpu.search(corpus, few, Metric::Dot, Wanted::Top(1)).unwrap();
     assert_eq!(run.info.fallback, Some(Fallback::TooFew));

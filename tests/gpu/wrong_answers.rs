@@ -54,19 +54,41 @@ fn check_searches(spoils: &'static [Spoil], options: &SearchOptions<'_>) {
     check(spoils, |kernels| kernels.search_corpus(&kernels.corpus(corpus).value, queries, options).unwrap());
 }
 
+/// The readings of lists of candidates.
+const TILES: usize = 0;
+const TOTAL: usize = 1;
+const HEADS: usize = 2;
+const CANDIDATES: usize = 3;
+
+/// Changes the row of a list's first candidate and keeps its checksum, as a device would that computes wrongly.
+fn replace_candidate(readings: &mut [Vec<u32>], list: usize, replace: impl Fn(u32) -> u32) {
+    let Some(&[start, 1..=u32::MAX, _, checksum]) = readings[HEADS].as_chunks().0.get(list) else { return };
+    let row = &mut readings[CANDIDATES][3 * start as usize];
+    let change = replace(*row).wrapping_sub(*row);
+    *row = row.wrapping_add(change);
+    readings[HEADS][4 * list + 3] = checksum.wrapping_add(change.wrapping_mul(0x9e37_79b1));
+}
+
+fn replace_candidates(readings: &mut [Vec<u32>], replace: impl Fn(u32) -> u32) {
+    for list in 0..readings[HEADS].len() / 4 {
+        replace_candidate(readings, list, &replace);
+    }
+}
+
 #[test]
 #[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn searches() {
     check_searches(
-        // Two checksums, five counts, five lists.
         &[
-            |readings| readings[0][0] ^= 1,
-            |readings| readings[0][1] ^= 1 << 31,
-            |readings| readings[0].iter_mut().skip(4).for_each(|word| *word = 0),
-            |readings| readings[0].iter_mut().skip(7).for_each(|word| *word = 0),
-            |readings| readings[0].iter_mut().skip(7).for_each(|word| *word = 301),
-            |readings| readings[0].iter_mut().skip(7).for_each(|word| *word = 7),
-            |readings| readings[0].truncate(2),
+            |readings| readings[TILES][0] -= 1,
+            |readings| readings[TOTAL][0] = u32::MAX,
+            |readings| readings[HEADS][0] ^= 1 << 20,
+            |readings| readings[HEADS][1] -= 1,
+            |readings| readings[HEADS][2] ^= 1,
+            |readings| readings[CANDIDATES][0] ^= 1,
+            |readings| readings[CANDIDATES][1] ^= 1,
+            |readings| replace_candidate(readings, 2, |_| 300),
+            |readings| readings.truncate(2),
             |readings| readings.clear(),
         ],
         &SearchOptions::new(Metric::Dot, Wanted::Top(4)),
@@ -78,22 +100,17 @@ fn searches() {
 fn searches_among_some_rows() {
     let even = RowMask::from_fn(300, |row| row % 2 == 0);
     check_searches(
-        // The first row of the first list becomes the last one, which is odd.
-        &[|readings| readings[0].iter_mut().skip(7).take(1).for_each(|word| *word = 300)],
+        &[|readings| replace_candidate(readings, 0, |_| 299)],
         &SearchOptions::new(Metric::Dot, Wanted::Top(4)).only(&even),
     );
 }
 
 #[test]
-fn keys_of_few_queries_and_of_all_neighbours() {
-    // The second half has a checksum for each query, and then the keys.
-    const FIRST_KEY: &[Spoil] = &[|readings| {
-        let half = (readings[0].len() - 2) / 2;
-        readings[0][2 + half + half / 513] ^= 1;
-    }];
-    check_searches(FIRST_KEY, &SearchOptions::new(Metric::L2, Wanted::Top(4)));
+fn a_product_that_belongs_to_another_row() {
+    const OTHER_ROW: &[Spoil] = &[|readings| replace_candidate(readings, 3, |row| row ^ 1)];
+    check_searches(OTHER_ROW, &SearchOptions::new(Metric::L2, Wanted::Top(4)));
     let data = floats(200 * 9, 1);
-    check(FIRST_KEY, |kernels| {
+    check(OTHER_ROW, |kernels| {
         kernels.search(view(&data, 9), view(&data, 9), Metric::Cosine, Wanted::Top(2)).unwrap()
     });
 }
@@ -102,8 +119,8 @@ fn keys_of_few_queries_and_of_all_neighbours() {
 fn dense_joins() {
     let (data, threshold) = (floats(70 * 9, 1), "0.7".parse().unwrap());
     check(
-        // A checksum, and the first pair replaced by another that exists.
-        &[|readings| readings[0][1] ^= 1 << 31, |readings| readings[0][3..5].copy_from_slice(&[1, 70])],
+        // A tile that was left out, and a row before the one that asks.
+        &[|readings| readings[TILES][0] -= 1, |readings| replace_candidates(readings, |_| 0)],
         |kernels| kernels.dense_join(DensePairs::of(view(&data, 9)), Metric::Cosine, threshold).unwrap(),
     );
 }
@@ -174,36 +191,15 @@ fn clusters() {
     );
 }
 
-/// Replaces a row's candidates by one wrong entry, and keeps the sum of its list's words and so the checksums, as a device
-/// would that compares wrongly. A list is two checksums, a count and 13 entries.
-fn wrong_choice(list: &mut [u32]) {
-    let sum = list[2..].iter().sum::<u32>();
-    let wrong = (0..).find(|id| !list[3..].contains(id)).unwrap();
-    list[2..].fill(0);
-    (list[2], list[3], list[15]) = (1, wrong, sum.wrapping_sub(1 + wrong));
-}
-
-fn wrong_choices(readings: &mut [Vec<u32>]) {
-    for choice in readings[0].as_chunks_mut::<16>().0 {
-        wrong_choice(choice);
-    }
-}
-
 #[test]
 #[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn nearest_entries() {
     let (book, values) = (Codebook::new(Metric::L2, 20, 5, floats(20 * 5, 1)).unwrap(), floats(100 * 5, 2));
-    check(
-        &[
-            |readings| readings[0][16 * 70 + 3] ^= 1,
-            // An empty list with the right checksums.
-            |readings| (readings[0][2], readings[0][15]) = (0, readings[0][2] + readings[0][15]),
-            |readings| wrong_choices(readings),
-        ],
-        |kernels| kernels.quantize(&book, view(&values, 5)).unwrap(),
-    );
+    check(&[|readings| replace_candidate(readings, 70, |entry| entry ^ 1)], |kernels| {
+        kernels.quantize(&book, view(&values, 5)).unwrap()
+    });
     let options = KMeansOptions { k: 20, max_iterations: 3, seed: 1, metric: Metric::L2 };
-    check(&[|readings| wrong_choices(readings)], |kernels| {
+    check(&[|readings| replace_candidates(readings, |entry| entry ^ 1)], |kernels| {
         kernels.kmeans(view(&values, 5), &options).unwrap()
     });
 }
@@ -212,7 +208,7 @@ fn nearest_entries() {
 fn one_wrong_code_among_many_deltas() {
     let codes = floats(20 * 5, 3).iter().map(|x| (x * 127.0) as i8).collect();
     let (book, deltas) = (ConsensusCodebook::new(5, -7, codes, 1).unwrap(), deltas(1_000, 5, 100, 4));
-    check(&[|readings| wrong_choice(&mut readings[0][16 * 777..][..16])], |kernels| {
+    check(&[|readings| replace_candidate(readings, 777, |entry| entry ^ 1)], |kernels| {
         kernels.quantize_deltas(&book, &deltas, Metric::Cosine).unwrap()
     });
 }

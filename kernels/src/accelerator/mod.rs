@@ -26,7 +26,7 @@ use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::planner::corpus::Corpus;
-use crate::run::Fallback;
+use crate::run::{Class, Fallback};
 use crate::types::{
     Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
     DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
@@ -54,10 +54,11 @@ pub trait Accelerator: Send + Sync + Debug {
     /// [`Fallback::Absent`] if there is no device; [`name`](Self::name) then gives the reason.
     fn open(&self) -> Result<Opened, Fallback>;
 
-    /// Multiply-adds of bytes that the open device does in a second, without latency or transfers.
+    /// Multiply-adds that the open device does in a second for work of this class, without latency or transfers.
     ///
     /// Without this figure a [`Selector`](crate::Selector) times small requests, in which a fast device looks slow.
-    fn products_per_second(&self) -> Option<f64> {
+    fn products_per_second(&self, class: Class) -> Option<f64> {
+        let _ = class;
         None
     }
 

@@ -132,4 +132,8 @@ impl Searcher for DelegatedSearch<'_> {
     fn cpu_ns(&self, queries: Range<usize>) -> f64 {
         self.job_for(queries, self.job.context.cancellation).expected_ns()
     }
+
+    fn is_own_table(&self) -> bool {
+        self.queries.is_same_table(self.corpus.rows())
+    }
 }

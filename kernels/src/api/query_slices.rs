@@ -27,6 +27,11 @@ pub(super) trait Searcher {
 
     /// What the CPU's planner expects on one thread.
     fn cpu_ns(&self, queries: Range<usize>) -> f64;
+
+    /// Whether the queries are the corpus. Either side then multiplies each pair once, but only in a call for all of them.
+    fn is_own_table(&self) -> bool {
+        false
+    }
 }
 
 pub(super) struct QuerySlices<'a> {
@@ -50,9 +55,11 @@ impl<'a> QuerySlices<'a> {
     /// Answers the remaining queries, and returns all answers.
     pub(super) fn finish(&self, side: Side) -> Result<Lists, Fallback> {
         let first = self.answers.borrow().len();
-        // The CPU multiplies each pair once if the queries are the corpus, which no part of them is.
-        let starts_again = side == Side::Cpu && first > 0 && self.cpu_ns_from(0) <= self.cpu_ns_from(first);
-        if first == 0 || starts_again {
+        let starts_again = || match side {
+            Side::Cpu => self.cpu_ns_from(0) <= self.cpu_ns_from(first),
+            Side::Device => self.device_queries_from(first) < self.queries - first,
+        };
+        if first == 0 || starts_again() {
             return self.searcher.search(side, 0..self.queries, self.cancellation);
         }
 
@@ -65,6 +72,12 @@ impl<'a> QuerySlices<'a> {
     /// The least time in which the CPU answers the queries from this one on.
     fn cpu_ns_from(&self, first: usize) -> f64 {
         self.searcher.cpu_ns(first..self.queries).min(self.searcher.cpu_ns(0..self.queries))
+    }
+
+    /// The same for the device, as the number of other queries that would take as long.
+    fn device_queries_from(&self, first: usize) -> usize {
+        let whole = if self.searcher.is_own_table() { self.queries / 2 } else { self.queries };
+        whole.min(self.queries - first)
     }
 
     /// The next queries, as many as leave the device enough for the rest.
@@ -108,7 +121,9 @@ impl<'a> QuerySlices<'a> {
             let slice = self.next(wanted);
             let took = self.answer(Side::Device, slice.clone(), clock)?;
             if wanted >= LEAST_QUERIES {
-                rest = Some(seconds(took.as_secs_f64() * (self.queries - slice.end) as f64 / wanted as f64));
+                rest = Some(seconds(
+                    took.as_secs_f64() * self.device_queries_from(slice.end) as f64 / wanted as f64,
+                ));
                 if took * GROWTH as u32 >= time {
                     break;
                 }

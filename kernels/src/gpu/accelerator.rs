@@ -8,8 +8,7 @@ use super::device::link;
 use super::host_costs::host_costs;
 use super::level::host_level;
 use super::{
-    check_regions, conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, quantize, search,
-    sparse_join,
+    check_regions, conflict_matrix, cosine_classes, dense_join, int8, kmeans, quantize, search, sparse_join,
 };
 use crate::accelerator::host::HostCosts;
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request};
@@ -18,7 +17,7 @@ use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
-use crate::run::Fallback;
+use crate::run::{Class, Fallback};
 use crate::types::{
     Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
     DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
@@ -41,12 +40,14 @@ impl Accelerator for Gpu {
         Ok(Opened { adapter: name.clone(), driver: driver.clone(), kernels, link })
     }
 
-    fn products_per_second(&self) -> Option<f64> {
-        self.fault().is_none().then(|| self.rate())
+    fn products_per_second(&self, class: Class) -> Option<f64> {
+        // The tile is timed on its first use. Until then the rate of bytes stands in for it.
+        let tile = self.first_use().tile.get().filter(|_| class == Class::SearchMany);
+        self.fault().is_none().then(|| tile.map_or(self.rate(), |tile| tile.rate))
     }
 
     fn host_costs(&self) -> HostCosts {
-        host_costs(self.options().memory_bytes)
+        host_costs(Some(self.memory_bytes()))
     }
 
     fn conflict_matrices(
@@ -78,8 +79,7 @@ impl Accelerator for Gpu {
         search::check_shape(self.options().least_pairs, corpus, queries, spec.goal)?;
         let level = level()?;
         self.guarded(|gpu| {
-            gpu.first_use().search.pass(|| first_use::search(gpu, level))?;
-            search::search(gpu, level, corpus, queries, spec, cancellation)
+            search::search(gpu, (level, first_use::tile(gpu, level)?), corpus, queries, spec, cancellation)
         })
     }
 
@@ -105,7 +105,7 @@ impl Accelerator for Gpu {
         options: &KMeansFitOptions<'_>,
         cancellation: &Cancellation,
     ) -> Result<KMeans, Fallback> {
-        nearest::check_shape(
+        quantize::check_shape(
             self.options().least_pairs,
             rows.rows(),
             options.k.min(rows.rows()),
@@ -113,8 +113,13 @@ impl Accelerator for Gpu {
         )?;
         let level = level()?;
         let trained = self.guarded(|gpu| {
-            gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            kmeans::dense::kmeans(gpu, level, rows, options, cancellation.clone())
+            kmeans::dense::kmeans(
+                gpu,
+                (level, first_use::tile(gpu, level)?),
+                rows,
+                options,
+                cancellation.clone(),
+            )
         })?;
         // Invalid input is for the CPU to report.
         trained.map_err(|_| Fallback::NoVersion)
@@ -129,8 +134,7 @@ impl Accelerator for Gpu {
         self.accepts(&Request::Quantize(book, rows))?;
         let level = level()?;
         self.guarded(|gpu| {
-            gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize(gpu, level, book, rows, cancellation)
+            quantize::quantize(gpu, (level, first_use::tile(gpu, level)?), book, rows, cancellation)
         })
     }
 
@@ -143,8 +147,7 @@ impl Accelerator for Gpu {
         self.accepts(&Request::QuantizeDeltas(book, deltas))?;
         let level = level()?;
         self.guarded(|gpu| {
-            gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize_deltas(gpu, level, book, deltas, metric)
+            quantize::quantize_deltas(gpu, (level, first_use::tile(gpu, level)?), book, deltas, metric)
         })
     }
 
@@ -183,14 +186,16 @@ impl Accelerator for Gpu {
         self.accepts(&Request::DenseJoin(pairs))?;
         let level = level()?;
         let mut join = self.guarded(|gpu| {
-            if pairs.is_by_magnitude {
-                gpu.first_use().pairs_by_magnitude.pass(|| first_use::pairs_by_magnitude(gpu, level))?;
-            } else {
-                gpu.first_use().dense_pairs.pass(|| first_use::dense_pairs(gpu, level))?;
-            }
-            dense_join::DeviceDenseJoin::new(self, level, pairs.for_metric(metric), metric, threshold)
+            let sides = (level, first_use::tile(gpu, level)?);
+            dense_join::DeviceDenseJoin::new(
+                self,
+                sides,
+                pairs.for_metric(metric),
+                (metric, threshold),
+                cancellation,
+            )
         })?;
-        let next_chunk = move || self.guarded(|_| join.next_chunk(cancellation)).transpose();
+        let next_chunk = move || self.guarded(|_| join.next_chunk()).transpose();
         Ok(Box::new(std::iter::from_fn(next_chunk)))
     }
 

@@ -1,6 +1,6 @@
 //! Decides from shapes alone, without opening the device, which requests it supports.
 
-use super::{conflict_matrix, cosine_classes, dense_join, int8, kmeans, nearest, search, sparse_join};
+use super::{conflict_matrix, cosine_classes, dense_join, int8, kmeans, quantize, search, sparse_join};
 use crate::accelerator::Request;
 use crate::run::Fallback;
 
@@ -20,13 +20,13 @@ pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fal
         Request::Quantize(book, rows) if book.dim() != rows.dim() => Err(Fallback::NoVersion),
         Request::QuantizeDeltas(book, deltas) if book.dim() != deltas.dim() => Err(Fallback::NoVersion),
         Request::Quantize(book, rows) => {
-            nearest::check_shape(least_pairs, rows.rows(), book.len(), rows.dim())
+            quantize::check_shape(least_pairs, rows.rows(), book.len(), rows.dim())
         }
         // No minimum: a block has one delta, and a node that is told to use the GPU computes its code there.
         Request::QuantizeDeltas(book, deltas) => {
-            nearest::check_shape(0, deltas.rows(), book.len(), deltas.dim() as usize)
+            quantize::check_shape(0, deltas.rows(), book.len(), deltas.dim() as usize)
         }
-        Request::KMeans { rows, dim, k, .. } => nearest::check_shape(least_pairs, rows, k.min(rows), dim),
+        Request::KMeans { rows, dim, k, .. } => quantize::check_shape(least_pairs, rows, k.min(rows), dim),
         Request::SparseJoin(pairs, similarity, at_least) => {
             sparse_join::check_shape(least_pairs, &pairs, similarity, at_least)
         }

@@ -1,179 +1,231 @@
-//! Joins of dense rows. The device lists the pairs that may be within the threshold, and the CPU decides and scores them.
+//! Joins of dense rows. The device [lists](super::lists) the pairs that may be within the threshold, and the CPU decides
+//! and scores them.
 //!
-//! # The bound
-//! As on the CPU, a [`JoinSpace`] centres the rows, so that a wanted pair has a·a′ ≥ need + need′ by every metric. A row is
-//! coded as â = step · codes, where the step is a whole number of the join's units. With e ≥ ‖a − â‖ and n = ‖a‖ + e,
-//!
-//! a·a′ ≤ â·â′ + en′ + ne′ ≤ â·â′ + ρ + ρ′, where ρ = (e²/λ + λn²) / 2 for any λ > 0.
-//!
-//! So each need is lowered by its ρ, and rounded down. One more unit of need, and a factor 1.001 on ρ, cover the f64
-//! arithmetic. A row whose step or need is out of range is listed with every other.
-//!
-//! A join by magnitude does not centre the rows. Then −a has the need of a, and one test on |â·â′| serves both signs.
+//! The left rows go in batches, and the device scans for the next while the CPU scores one. The lists of a batch are
+//! handed on in chunks, so that few pairs are in memory even if every row has many.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use rayon::prelude::*;
-use tensor_shaders::dense_join::{ALWAYS_LISTED, MOST_NEED, MOST_NORM, NEED_UNIT, row_value};
+use tensor_shaders::lists::TILE;
 
 use super::device::Gpu;
 use super::device::fault::Fault;
-use super::pair_lists::{Chunk, PairLists, Rule, strips};
-use super::rows::tile_rows::TileRows;
-use crate::accelerator::host::Phase;
-use crate::coding::row_coder::{Extent, RowCoder};
-use crate::coding::sample;
-use crate::dense::join::{JoinSpace, Scorer};
+use super::device::passed::Tile;
+use super::device::stream::Stream;
+use super::lists::{self, Asked, Batch, List, Lister, Reading, Space, Table, key_of};
+use crate::accelerator::FIRST_CHUNK_ROWS;
+use crate::dense::join::Scorer;
 use crate::platform::isa::Level;
 use crate::run::Fallback;
-use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchRows, Threshold};
+use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, Threshold};
 
-const MAX_DIMENSIONS: usize = 1 << 14;
-/// The greatest length of a row in steps. Rounding each component adds at most √dim / 2.
-const MAX_STEPS: f64 = (MOST_NORM as usize - MAX_DIMENSIONS.isqrt()) as f64;
-/// λ: the bound is tightest where this is e/n.
-const BALANCE: f64 = 1.0 / 128.0;
-/// The factor on ρ that covers the f64 arithmetic.
-const SLACK: f64 = 1.001;
-/// Rows of each side from which the unit is taken, and how many of them may be outliers.
-const SAMPLE: usize = 256;
-const OUTLIERS: usize = 2;
-/// The step of the sample's greatest other row, in units. Rows four times as large still fit.
-const SAMPLE_SCALE: f64 = 63.0;
-/// Listed pairs that one task scores.
-const TASK_PAIRS: usize = 1 << 10;
+/// The most candidates in a chunk of more than one row.
+const CHUNK_CANDIDATES: usize = 1 << 22;
+/// A table that is joined with itself has at least this many batches. Only within one are pairs multiplied twice.
+const MIN_BATCHES: usize = 24;
+/// Each of the first batches has this many times the rows of the one before.
+const GROWTH: usize = 4;
+/// A batch takes at most about this many submissions, so that progress is reported often.
+const BATCH_SUBMISSIONS: u64 = 16;
+/// Left rows that one task scores, at most.
+const TASK_ROWS: usize = 64;
 
 /// Whether the device supports a join, and it has enough pairs.
 pub(super) fn check_shape(least_pairs: u64, pairs: DensePairs<'_>) -> Result<(), Fallback> {
-    let dim = pairs.left.dim();
-    if dim == 0 || pairs.count() < least_pairs.max(1) {
-        return Err(Fallback::TooFew);
-    }
-    if dim > MAX_DIMENSIONS {
-        return Err(Fallback::TooWide);
-    }
-    Ok(())
+    lists::check_shape(least_pairs, pairs.count(), pairs.right.rows(), pairs.left.dim())
 }
 
-/// A join whose rows are coded.
+/// What is known of a left row's partners.
+enum Partners {
+    Listed(List),
+    /// They are counted, and still have to be listed.
+    Counted(Asked),
+    /// The CPU tries every right row.
+    Unknown(u32),
+}
+
+impl Partners {
+    fn of(batch: Batch) -> impl Iterator<Item = Self> {
+        let listed = batch.lists.into_iter().map(Self::Listed);
+        listed
+            .chain(batch.overflowed.into_iter().map(Self::Counted))
+            .chain(batch.unlisted.into_iter().map(Self::Unknown))
+    }
+
+    const fn row(&self) -> usize {
+        match *self {
+            Self::Listed(List { row, .. }) | Self::Counted(Asked { row, .. }) | Self::Unknown(row) => {
+                row as usize
+            }
+        }
+    }
+}
+
+/// A join whose right rows are packed.
 pub(super) struct DeviceDenseJoin<'a> {
-    lists: PairLists<'a>,
+    lister: Lister<'a>,
     scorer: Scorer<'a>,
+    pairs: DensePairs<'a>,
+    floor: f64,
+    cancellation: &'a Cancellation,
+    stream: Stream<'a>,
+    /// The first left row that is in no batch yet.
+    next_row: usize,
+    /// The rows of the next batch, and of the largest.
+    batch_rows: usize,
+    max_batch_rows: usize,
+    /// The batch that the device is working on.
+    pending: Option<Reading<'a>>,
+    /// The rows of a finished batch that no chunk has covered, ascending.
+    ready: VecDeque<Partners>,
 }
 
 impl<'a> DeviceDenseJoin<'a> {
     pub(super) fn new(
         gpu: &'a Gpu,
-        level: Level,
+        (level, tile): (Level, Tile),
         pairs: DensePairs<'a>,
-        metric: Metric,
-        threshold: Threshold,
+        (metric, threshold): (Metric, Threshold),
+        cancellation: &'a Cancellation,
     ) -> Result<Self, Fault> {
-        let coding = Phase::Coding.run(|| JoinCoding::new(level, pairs, metric, threshold));
-        let upload = |rows: SearchRows<'a>| {
-            strips(gpu, rows.rows(), TileRows::words_of_bytes(rows.dim()), |range| {
-                let code = |coder: &mut RowCoder<'a>, row, codes: &mut [i8]| {
-                    coder.load(rows, range.start + row);
-                    (coding.code(coder, codes), ())
-                };
-                TileRows::coded(level, range.len(), rows.dim(), 1, code).0
-            })
+        let space = if pairs.is_by_magnitude {
+            Space::by_magnitude(level, pairs.right)
+        } else {
+            Space::new(level, metric, pairs.right)
         };
+        let floor = space.floor(Some(threshold));
+        let table = Table::in_order(gpu, Arc::new(space), pairs.right)?;
+        let lister = Lister::new(gpu, tile, table, None, cancellation).by_magnitude(pairs.is_by_magnitude);
 
-        // The right rows are read again and again, so they have the first claim on the device's memory.
-        let right = if pairs.triangle { None } else { Some(upload(pairs.right)?) };
-        let left = upload(pairs.left)?;
-        let rule = if pairs.is_by_magnitude { Rule::DenseMagnitude } else { Rule::Dense };
-        let lists = PairLists::new(gpu, rule, left, right);
-        Ok(Self { lists, scorer: Scorer::new(level, pairs, metric, threshold) })
+        let mut max_batch_rows = lister.batch_rows();
+        if lister.table().is_resident() {
+            let row_products = (pairs.right.rows() * pairs.right.dim()) as u64;
+            let by_time = (tile.submission_products / row_products).saturating_mul(BATCH_SUBMISSIONS);
+            max_batch_rows =
+                max_batch_rows.min((by_time.min(u32::MAX.into()) as usize + 1).next_multiple_of(TILE));
+        }
+        if pairs.triangle {
+            max_batch_rows =
+                max_batch_rows.min((pairs.left.rows() / MIN_BATCHES + 1).next_multiple_of(FIRST_CHUNK_ROWS));
+        }
+
+        Ok(Self {
+            scorer: Scorer::new(level, pairs, metric, threshold),
+            pairs,
+            floor,
+            cancellation,
+            stream: lister.stream(),
+            lister,
+            next_row: 0,
+            batch_rows: FIRST_CHUNK_ROWS.min(max_batch_rows),
+            max_batch_rows,
+            pending: None,
+            ready: VecDeque::new(),
+        })
     }
 
     /// The number of left rows done, and the pairs of those that no earlier call covered.
-    pub(super) fn next_chunk(
-        &mut self,
-        cancellation: &Cancellation,
-    ) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
-        let Some(Chunk { end, pairs }) = self.lists.next_chunk(cancellation)? else { return Ok(None) };
-
-        let of_row = |pairs: &[(u32, u32)]| (pairs[0].0 as usize, pairs.iter().map(|pair| pair.1).collect());
-        let score = |pairs: &[(u32, u32)]| {
-            self.scorer.pairs_among(pairs.chunk_by(|a, b| a.0 == b.0).map(of_row), cancellation)
-        };
-        let scored: Vec<_> = pairs.par_chunks(TASK_PAIRS).map(score).collect();
-        Ok(Some((end, scored.concat())))
-    }
-}
-
-/// What the rows of both sides share.
-struct JoinCoding {
-    space: JoinSpace<'static>,
-    unit: f64,
-}
-
-impl JoinCoding {
-    fn new<'a>(level: Level, pairs: DensePairs<'a>, metric: Metric, threshold: Threshold) -> Self {
-        let space = JoinSpace::new(level, pairs, metric, threshold, Cancellation::NONE);
-        let space = if pairs.is_by_magnitude { space.uncentred() } else { space };
-        let mut coder = RowCoder::new(level, pairs.right.dim());
-        let mut greatest_step = |rows: SearchRows<'a>| {
-            let step = |index| {
-                coder.load(rows, sample::nth(rows.rows(), index));
-                space.centre_loaded(&mut coder);
-                least_step(coder.measure())
-            };
-            let mut steps: Vec<f64> = (0..SAMPLE.min(rows.rows())).map(step).collect();
-            let outliers = steps.len() * OUTLIERS / SAMPLE;
-            let (_, step, _) = steps.select_nth_unstable_by(outliers, |a, b| b.total_cmp(a));
-            *step
-        };
-
-        let step = greatest_step(pairs.left).max(greatest_step(pairs.right));
-        let unit = if step > 0.0 { step / SAMPLE_SCALE } else { 1.0 };
-        Self { space, unit }
-    }
-
-    /// Writes the codes of the loaded row, and returns its value.
-    fn code(&self, coder: &mut RowCoder<'_>, codes: &mut [i8]) -> i32 {
-        let need = self.space.centre_loaded(coder);
-        let extent = coder.measure();
-        let Ok(scale) = u8::try_from((least_step(extent) / self.unit + 1.0) as u32) else {
-            codes.fill(0);
-            return ALWAYS_LISTED;
-        };
-
-        let error = coder.round(f64::from(scale) * self.unit, codes);
-        let rho = SLACK * (error * error / BALANCE + BALANCE * (extent.length + error).powi(2)) / 2.0;
-        let need_unit = self.unit * self.unit * f64::from(NEED_UNIT);
-        let need = ((need - rho) / need_unit).floor() - 1.0;
-        if need >= f64::from(-MOST_NEED) {
-            row_value(scale, (need as i32).min(MOST_NEED))
-        } else {
-            ALWAYS_LISTED
+    pub(super) fn next_chunk(&mut self) -> Result<Option<(usize, Vec<ScoredPair>)>, Fault> {
+        if self.ready.is_empty() {
+            self.finish_batch()?;
         }
+        let rows = self.take_chunk()?;
+        let Some(last) = rows.last().filter(|_| !self.cancellation.is_cancelled()) else { return Ok(None) };
+
+        let task_rows = rows.len().div_ceil(4 * rayon::current_num_threads()).min(TASK_ROWS);
+        let scored: Vec<_> =
+            rows.par_chunks(task_rows).map(|rows| self.score(rows)).collect::<Result<_, _>>()?;
+        Ok(Some((last.row() + 1, scored.concat())))
     }
-}
 
-fn least_step(extent: Extent) -> f64 {
-    extent.step().max(extent.length / MAX_STEPS)
-}
+    fn finish_batch(&mut self) -> Result<(), Fault> {
+        let reading = match self.pending.take() {
+            Some(reading) => reading,
+            None => match self.start_batch()? {
+                Some(reading) => reading,
+                None => return Ok(()),
+            },
+        };
+        // The first batches show the device's pace, so nothing may run ahead of them.
+        if self.next_row > self.max_batch_rows {
+            self.pending = self.start_batch()?;
+        }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::gpu::level::host_level;
-    use crate::gpu::tests::open;
-    use crate::types::DenseView;
+        if !self.cancellation.is_cancelled() {
+            self.ready.extend(Partners::of(reading.finish()?));
+            self.ready.make_contiguous().sort_by_key(Partners::row);
+        }
+        Ok(())
+    }
 
-    #[test]
-    fn a_common_mean_and_an_outlier_leave_few_candidates() {
-        let Some((gpu, level)) = open().zip(host_level()) else { return };
-        let rows = 400;
-        let dim = 48;
-        let mut values: Vec<f32> =
-            (0..rows * dim).map(|at| 100.0 + ((at * at) as f64).sin() as f32).collect();
-        values[0] = 1e30;
-        let pairs = DensePairs::of(DenseView::new(&values, rows, dim).unwrap());
-        let join = || DeviceDenseJoin::new(&gpu, level, pairs, Metric::L2, "5.5".parse().unwrap()).unwrap();
-        let listed = join().lists.next_chunk(Cancellation::NONE).unwrap().unwrap().pairs.len();
-        let found = join().next_chunk(Cancellation::NONE).unwrap().unwrap().1.len();
-        assert!(found > 50 && listed < 2 * found + rows, "{listed} listed, {found} found");
+    fn start_batch(&mut self) -> Result<Option<Reading<'a>>, Fault> {
+        let rows = self.next_row..self.pairs.left.rows().min(self.next_row + self.batch_rows);
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        self.next_row = rows.end;
+        self.batch_rows = self.max_batch_rows.min(GROWTH * self.batch_rows);
+
+        let ask = |row| Asked { first_partner: self.first_partner(row), ..Asked::new(row, self.floor) };
+        let asked = Vec::from_iter(rows.map(ask));
+        self.lister.start(&mut self.stream, self.pairs.left, &asked).map(Some)
+    }
+
+    const fn first_partner(&self, row: usize) -> u32 {
+        if self.pairs.triangle { row as u32 + 1 } else { 0 }
+    }
+
+    /// The next rows, ascending. None of them is only counted, unless the call is cancelled.
+    fn take_chunk(&mut self) -> Result<Vec<Partners>, Fault> {
+        let mut candidates = 0;
+        let fits = |partners: &&Partners| {
+            candidates += match partners {
+                Partners::Listed(list) => list.partners().len(),
+                Partners::Counted(asked) => asked.count,
+                Partners::Unknown(_) => self.pairs.right.rows(),
+            };
+            candidates <= CHUNK_CANDIDATES
+        };
+        let count = self.ready.iter().take_while(fits).count().max(1).min(self.ready.len());
+
+        let mut rows = Vec::with_capacity(count);
+        let mut counted = Vec::new();
+        for partners in self.ready.drain(..count) {
+            match partners {
+                Partners::Counted(asked) => counted.push(asked),
+                other => rows.push(other),
+            }
+        }
+        self.lister.again(self.pairs.left, counted, &mut |batch, _| {
+            rows.extend(Partners::of(batch));
+            Ok(())
+        })?;
+        rows.sort_by_key(Partners::row);
+        Ok(rows)
+    }
+
+    /// The pairs of some rows. The device's product for each is compared with the exact one.
+    fn score(&self, rows: &[Partners]) -> Result<Vec<ScoredPair>, Fault> {
+        let candidates = |partners: &Partners| match partners {
+            Partners::Listed(list) => list.partners().collect(),
+            _ => Vec::from_iter(self.first_partner(partners.row())..self.pairs.right.rows() as u32),
+        };
+        let with_candidates = rows.iter().map(|partners| (partners.row(), candidates(partners)));
+        let found = self.scorer.pairs_among(with_candidates, self.cancellation);
+
+        let space = self.lister.table().space();
+        let mut rest = &found[..];
+        for partners in rows {
+            let own;
+            (own, rest) = rest.split_at(rest.partition_point(|pair| pair.left as usize == partners.row()));
+            let Partners::Listed(list) = partners else { continue };
+            for pair in own {
+                let score = if self.pairs.is_by_magnitude { pair.score.abs() } else { pair.score };
+                list.check_key(space, pair.right, key_of(space.metric(), score))?;
+            }
+        }
+        Ok(found)
     }
 }

@@ -5,15 +5,15 @@ use std::sync::LazyLock;
 use std::time::Instant;
 
 use tensor_shaders::conflict_matrix::Row;
-use tensor_shaders::tile::SIDE;
+use tensor_shaders::lists::BLOCK;
 
 use super::level::host_level;
+use super::lists::{Packer, Role, Space};
 use super::rows::coded_rows::CodedRows;
-use super::rows::tile_rows::TileRows;
 use super::rows::verifier::{RowOutcome, Verifier};
 use crate::accelerator::host::HostCosts;
 use crate::platform::isa::Level;
-use crate::types::{ByteView, DenseView};
+use crate::types::{ByteView, DenseView, Metric};
 
 const DIM: usize = 384;
 const PAIRS: usize = 4_096;
@@ -22,32 +22,33 @@ const TRIES: usize = 3;
 /// Runs in one timing. A single one takes a few microseconds, which on some machines reading the clock does too.
 const RUNS: u32 = 16;
 
-/// The costs beside a device that may use so much memory.
-pub(super) fn host_costs(memory_bytes: u64) -> HostCosts {
+/// The costs beside a device that may use so much memory. One whose memory is not known yet may keep any corpus.
+pub(super) fn host_costs(memory_bytes: Option<u64>) -> HostCosts {
     static MEASURED: LazyLock<HostCosts> = LazyLock::new(|| HostCosts {
         coding_s: host_level().map_or(0.0, coding),
         verifying_s: verifying().unwrap_or(0.0),
         ..HostCosts::default()
     });
-    // A component takes one byte, and half of the memory may be kept.
-    HostCosts { resident_values: memory_bytes as f64 / 2.0, ..*MEASURED }
+    // A component takes two bytes, and half of the memory may be kept.
+    HostCosts { resident_values: memory_bytes.map_or(f64::INFINITY, |bytes| bytes as f64 / 4.0), ..*MEASURED }
 }
 
-/// Seconds to code one component.
+/// Seconds to pack one component.
 ///
-/// A single tile is coded on the calling thread, so it waits for no other while they may be waiting for the result.
+/// It is packed on the calling thread, which waits for no other while they may be waiting for the result.
 fn coding(level: Level) -> f64 {
-    let values: Vec<f32> = (0..SIDE * DIM).map(|at| (at % 251) as f32 - 125.0).collect();
-    let rows = DenseView::from_checked(&values, SIDE, DIM).into();
-    let code = || {
-        let (tile, _) = TileRows::coded(level, SIDE, DIM, 1, |coder, row, codes| {
-            coder.load(rows, row);
-            let step = coder.measure().step();
-            (0, coder.round(step, codes))
-        });
-        tile.sums()
+    let values: Vec<f32> = (0..BLOCK * DIM).map(|at| (at % 251) as f32 - 125.0).collect();
+    let rows = DenseView::from_checked(&values, BLOCK, DIM).into();
+    let space = Space::new(level, Metric::Cosine, rows);
+    let pack = || {
+        let mut packer = Packer::new(&space, rows, Role::Partner);
+        let mut halves = vec![0; BLOCK * DIM];
+        for row in 0..BLOCK {
+            black_box(packer.pack(row, row, &mut halves));
+        }
+        halves
     };
-    least_seconds(code) / values.len() as f64
+    least_seconds(pack) / values.len() as f64
 }
 
 /// Seconds to verify one pair.

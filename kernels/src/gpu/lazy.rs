@@ -14,7 +14,7 @@ use crate::conflict::check_regions::{Point, Region};
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::planner::corpus::Corpus;
-use crate::run::Fallback;
+use crate::run::{Class, Fallback};
 use crate::types::{
     Cancellation, Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DensePairs,
     DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
@@ -109,12 +109,12 @@ impl Accelerator for LazyGpu {
         self.gpu()?.open()
     }
 
-    fn products_per_second(&self) -> Option<f64> {
-        self.gpu().ok()?.products_per_second()
+    fn products_per_second(&self, class: Class) -> Option<f64> {
+        self.gpu().ok()?.products_per_second(class)
     }
 
     fn host_costs(&self) -> HostCosts {
-        host_costs(self.options.memory_bytes)
+        self.gpu().map_or_else(|_| host_costs(self.options.memory_limit()), Gpu::host_costs)
     }
 
     fn conflict_matrices(

@@ -3,8 +3,8 @@
 //! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
 //! every backend uses. The exception is k-means on codes, whose initial centroids and assignments are used after
 //! checksums and a sample of 16 rows. Three checks guard against missing candidates: known-answer tests
-//! on opening or first use, random checksums of every run,
-//! and counts of the work done and written. The CPU also computes every int8 code and the code of every
+//! on opening or first use, checksums or bounds in every run, and counts of the work done and
+//! written. The CPU also computes every int8 code and the code of every
 //! delta itself, and makes every comparison of a [verified](crate::ConflictInput::verified) call. After any fault
 //! the result is discarded and the CPU computes. The [`Gpu`] is then disabled permanently, unless it ran out of memory
 //! for the first time. A program opens one and shares it.
@@ -39,19 +39,17 @@
 //! 1. **Accept.** `accepts` decides from the shape alone whether the device supports the call.
 //! 2. **Self-test.** `first_use` compares the shader with its kernel's `reference`, once for each device (`passed`).
 //!    The conflict filter has passed `known_answers` on opening.
-//! 3. **Code.** The host turns the rows into bytes or bits, and bounds what rounding loses.
-//! 4. **Filter.** The device computes in integers, and lists all that the bound cannot rule out. Meanwhile the host
-//!    computes the checksums to expect.
+//! 3. **Code.** The host turns the rows into float16, bytes or bits, and bounds what rounding loses.
+//! 4. **Filter.** The device multiplies, and lists all that the bound cannot rule out.
 //! 5. **Refine.** The host checks the lists, and decides each candidate exactly.
 //!
 //! | operations | coding | filter | checks |
 //! |---|---|---|---|
 //! | `conflict_matrix`, `cosine_classes` | `coded_rows`, `resident_rows` | `candidates`, `pair_blocks` | `checksum` |
 //! | `conflict_matrix`, verified | the same | `verified` | `verifier` |
-//! | `dense_join`, `sparse_join`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
-//! | `search` | `search::coded` | `search::scan` | `tile_rows` |
-//! | `quantize`, `kmeans::dense` | `nearest::coded` | `nearest` | `tile_rows`, a `secret` sample |
-//! | `kmeans` on codes | `tile_rows` | none | the same |
+//! | `search`, `dense_join`, `quantize`, `kmeans::dense` | `lists::space` | `lists` | `lists::batch`, a `secret` sample |
+//! | `sparse_join`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
+//! | `kmeans` on codes | `tile_rows` | none | `tile_rows`, a `secret` sample |
 //! | `int8` | none | none | every code is recomputed |
 //!
 //! The machinery that all operations share is in `device`, the layouts and their checksums are in `rows`, and the
@@ -72,7 +70,7 @@ mod int8;
 mod kmeans;
 mod lazy;
 mod level;
-mod nearest;
+mod lists;
 mod pair_blocks;
 mod pair_lists;
 mod quantize;
@@ -82,7 +80,9 @@ mod sparse_join;
 #[cfg(test)]
 mod tests;
 
-pub use device::adapters::{Adapter, AdapterKind, adapters};
+pub use device::adapters::{Adapter, AdapterKind, adapters, are_drivers_inherited, driver_advice};
+#[doc(hidden)]
+pub use device::counts::ListCounts;
 pub use device::fault::Fault;
 pub use device::options::Options;
 pub use device::{Gpu, OpenError};

@@ -176,6 +176,21 @@ impl<'a> KMeansJob<'a> {
         Ok(labels)
     }
 
+    /// The same bytes from `search`, which finds the nearest entry of a codebook for each row.
+    pub(crate) fn labels_by<E: From<KernelError>>(
+        &self,
+        rows: DenseView<'a>,
+        search: impl FnOnce(&Codebook, DenseView<'_>) -> Result<Vec<u32>, E>,
+    ) -> Result<Vec<u32>, E> {
+        let Predictor { rows, centroids, .. } = self.predictor(rows.into());
+        let book = Codebook::new(Metric::L2, centroids.rows(), centroids.dim(), self.centroids.clone())?;
+        let mut labels = rows.with_view(|rows| search(&book, rows))?;
+        for row in self.zero_rows() {
+            labels[row] = 0;
+        }
+        Ok(labels)
+    }
+
     fn label_batches(&self, rows: SearchRows<'_>) -> Result<Vec<u32>, KernelError> {
         let mut labels = Vec::with_capacity(self.rows.rows());
         for batch in self.batches().map(Vec::from_iter) {

@@ -14,8 +14,6 @@ use crate::dense::kd_tree::{self, TreeSearch};
 use crate::dense::search::DenseSearch;
 use crate::dense::search::float::portable;
 use crate::dense::search::int8::{PackedRows, WithinLists, symmetric_bytes};
-#[cfg(feature = "gpu")]
-use crate::dense::search::listed::Listed;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::platform::pool::map_tasks;
@@ -402,15 +400,19 @@ impl<'a> SearchJob<'a> {
         (answers, total)
     }
 
-    /// The answers, given for each query all rows that may be wanted.
+    /// The answers, on this thread. `rows_of` gives all rows that the query with this number may want.
     #[cfg(feature = "gpu")]
-    pub(crate) fn among(&self, level: Level, lists: &[Listed]) -> Vec<Vec<Neighbor>> {
+    pub(crate) fn among(
+        &self,
+        level: Level,
+        rows_of: &(dyn Fn(usize) -> Vec<u32> + Sync),
+    ) -> Vec<Vec<Neighbor>> {
         let packed = self.source.cache.packed(self.source.rows, self.spec.metric);
-        let mut search = self.search(level, rayon::current_num_threads());
+        let mut search = self.search(level, 1);
         if let Some(packed) = &packed {
             search.squares = &packed.squares;
         }
-        search.among(self.queries, lists)
+        search.among(self.queries, rows_of)
     }
 }
 

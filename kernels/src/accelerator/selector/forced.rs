@@ -20,7 +20,8 @@ pub(crate) fn slowdown_warning(
     workload: &Workload,
     planned: impl FnOnce() -> Workload,
 ) -> Option<String> {
-    let rate = processors.accelerator.products_per_second()? / products_per_unit(workload.work.class);
+    let rate = processors.accelerator.products_per_second(workload.work.class)?
+        / products_per_unit(workload.work.class);
     let host = HostModel::new(processors.accelerator.host_costs(), processors.threads());
     let device = seconds(workload.work.gpu / rate + host.seconds(workload));
     if device < LONG_CALL {

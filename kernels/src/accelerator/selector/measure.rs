@@ -75,7 +75,7 @@ impl Measurement<'_> {
 
     /// The device's arithmetic with what a call costs whatever its size, and [`Measured::item_s`].
     fn device(&self) -> Result<(Line, Option<f64>), Fallback> {
-        let Some(products) = self.processors.accelerator.products_per_second() else {
+        let Some(products) = self.processors.accelerator.products_per_second(self.class) else {
             // The host's work then counts as arithmetic, which errs towards the CPU.
             let line = self.line_through_growing_samples(|request| {
                 let (workload, seconds) = self.time_on_device(request, f64::INFINITY)?;

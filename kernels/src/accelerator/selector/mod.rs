@@ -111,6 +111,8 @@ impl Selector {
     pub(crate) fn warm_with(self, figures: Calibration) -> Self {
         let mut state = self.state();
         state.device = Device::Open;
+        // Only now is it known how much the device can keep.
+        state.has_host_costs = false;
         state.warm = figures.classes.keys().copied().collect();
         state.figures = Some(figures);
         drop(state);

@@ -22,7 +22,7 @@ const SKIPS_PER_PRODUCT: f64 = 16.0;
 /// threshold is usually lower. Both are estimates.
 const JOIN_COLUMNS: f64 = 0.25;
 const WINDOW_COLUMNS: f64 = 0.4;
-/// The fewest columns that a pair of dense rows costs, on either side. The device pads rows to a multiple of it.
+/// The fewest columns that a pair of dense rows costs, on either side.
 const MIN_COLUMNS: usize = 64;
 /// The share of its products that the CPU still makes in a later round of k-means on f32 rows: an estimate.
 const UNPRUNED_PRODUCTS: f64 = 0.5;
@@ -35,8 +35,17 @@ const SEEDING_SLOWDOWN: f64 = 2.0;
 const ROW_TERMS_BYTES: f64 = 20.0;
 /// Bytes downloaded for each row of a conflict filter: two checksums and a count.
 const ROW_TALLIES_BYTES: f64 = 12.0;
-/// Bytes downloaded for each row whenever the nearest-entry filter runs.
-const SHORTLIST_BYTES: f64 = 64.0;
+/// Bytes of a component of a dense row on the device.
+const HALF_BYTES: f64 = 2.0;
+/// Bytes uploaded for each row that has a list of candidates.
+const LIST_STATE_BYTES: f64 = 24.0;
+/// Bytes downloaded for a row's list of one or two candidates, and for a query's usual list.
+const SHORT_LIST_BYTES: f64 = 40.0;
+const QUERY_LIST_BYTES: f64 = 160.0;
+/// Rows whose lists are read at once.
+const LISTS_PER_READBACK: f64 = 32_768.0;
+/// Rows of a tile. A device multiplies whole ones.
+const TILE_ROWS: usize = 128;
 /// Bytes of the centroid number of a row.
 const ASSIGNMENT_BYTES: f64 = 4.0;
 /// Bytes of an entry of a list: two rows, or a row and its key.
@@ -45,12 +54,6 @@ const LIST_ENTRY_BYTES: f64 = 8.0;
 const VERIFIED_BYTES: f64 = 8.0;
 /// Planes of bytes that hold the 16-bit codes of a delta.
 const DELTA_PLANES: f64 = 2.0;
-/// Entries in the list of one query.
-const SEARCH_LIST_ENTRIES: f64 = 512.0;
-/// Pairs that one submission of a dense join compares: an estimate, for a device that is fast enough to be chosen.
-const JOIN_SUBMISSION_PAIRS: f64 = 16.0 * 4_096.0 * 4_096.0;
-/// Bytes that such a submission returns even if it finds nothing.
-const JOIN_READBACK_BYTES: f64 = 4_096.0;
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -103,7 +106,10 @@ impl Work {
                 Self::cosines(class, rows.rows(), rows.dim()).without_sending(on_device)
             }
             Request::Search(corpus, queries, _) => {
-                Self::search(corpus.rows().rows(), queries.rows(), queries.dim(), corpus.is_packed())
+                let work =
+                    Self::search(corpus.rows().rows(), queries.rows(), queries.dim(), corpus.is_packed());
+                // A table that meets itself multiplies each pair once.
+                if queries.is_same_table(corpus.rows()) { Self { gpu: work.gpu / 2.0, ..work } } else { work }
             }
             Request::KMeansCodes(codes, dim, options) => {
                 let rows = codes.len() / (dim as usize).max(1);
@@ -193,32 +199,33 @@ impl Work {
     /// A corpus that is kept is uploaded once for many searches, so its upload is not counted.
     fn search(rows: usize, queries: usize, dim: usize, is_kept: bool) -> Self {
         let class = if queries < MANY_QUERIES { Class::SearchFew } else { Class::SearchMany };
-        let rows = rows as f64;
-        let queries = queries as f64;
-        let columns = padded(dim);
-        let dim = dim as f64;
-
+        let components = rows as f64 * padded(dim);
         // Few queries take as long as reading the corpus does.
-        let products = if class == Class::SearchFew { rows * columns } else { rows * queries * columns };
-        let uploaded_rows = if is_kept { 0.0 } else { rows };
-        let up = dim * (queries + uploaded_rows);
-        let down = queries * LIST_ENTRY_BYTES * SEARCH_LIST_ENTRIES;
-        Self { class, cpu: products, gpu: products, round_trips: 2.0, up, down }
+        let [cpu, gpu] = match class {
+            Class::SearchFew => [components; 2],
+            _ => [queries, queries.next_multiple_of(TILE_ROWS)].map(|queries| components * queries as f64),
+        };
+
+        let sent_rows = queries + if is_kept { 0 } else { rows };
+        let queries = queries as f64;
+        let up = HALF_BYTES * (sent_rows * dim) as f64 + LIST_STATE_BYTES * queries;
+        let round_trips = (queries / LISTS_PER_READBACK).ceil();
+        Self { class, cpu, gpu, round_trips, up, down: queries * QUERY_LIST_BYTES }
     }
 
     fn dense_join(pairs: DensePairs<'_>) -> Self {
         let count = pairs.count() as f64;
         let dim = pairs.left.dim() as f64;
         let rows = pairs.distinct_rows() as f64;
-        let round_trips = (count / JOIN_SUBMISSION_PAIRS).ceil();
+        let left_rows = pairs.left.rows() as f64;
         let columns = if is_worth_rotating(pairs) { dim * JOIN_COLUMNS } else { dim };
         Self {
             class: Class::SearchMany,
             cpu: count * columns.max(MIN_COLUMNS as f64) + 2.0 * PRODUCTS_PER_COMPONENT * rows * dim,
             gpu: count * padded(pairs.left.dim()),
-            round_trips,
-            up: rows * dim,
-            down: round_trips * JOIN_READBACK_BYTES + LIST_ENTRY_BYTES * rows,
+            round_trips: (left_rows / LISTS_PER_READBACK).ceil(),
+            up: HALF_BYTES * (left_rows + pairs.right.rows() as f64) * dim + LIST_STATE_BYTES * left_rows,
+            down: SHORT_LIST_BYTES * left_rows,
         }
     }
 
@@ -249,15 +256,15 @@ impl Work {
 
         let coded = (rows + rounds * entries) * dim;
         Self {
-            class: Class::KMeans,
+            class: Class::SearchMany,
             cpu: rows
                 * columns
                 * (entries + PRODUCTS_PER_COMPONENT)
                 * (1.0 + UNPRUNED_PRODUCTS * (rounds - 1.0)),
             gpu: rows * entries * columns * rounds,
-            round_trips: rounds,
-            up: coded + ROW_TERMS_BYTES * rows * rounds,
-            down: SHORTLIST_BYTES * rows * rounds,
+            round_trips: rounds * (rows / LISTS_PER_READBACK).ceil(),
+            up: HALF_BYTES * coded + LIST_STATE_BYTES * rows * rounds,
+            down: SHORT_LIST_BYTES * rows * rounds,
         }
     }
 
@@ -316,7 +323,7 @@ impl Work {
     /// What the host handles one by one: the queries of a search, the rows of each round of k-means, or else the rows.
     pub(super) fn items(&self) -> f64 {
         let bytes = match self.class {
-            Class::SearchFew | Class::SearchMany => LIST_ENTRY_BYTES * SEARCH_LIST_ENTRIES,
+            Class::SearchFew | Class::SearchMany => QUERY_LIST_BYTES,
             Class::KMeans => ASSIGNMENT_BYTES,
             Class::ConflictMatrix | Class::CosineBytes | Class::CosineDeltas => ROW_TALLIES_BYTES,
             Class::AllPairs => LIST_ENTRY_BYTES,
@@ -336,10 +343,10 @@ impl Work {
     }
 }
 
-/// The device's products of bytes for each of its units of a class.
+/// The device's products for each of its units of a class.
 pub(super) const fn products_per_unit(class: Class) -> f64 {
-    /// The shader for few queries multiplies each byte with four of them.
-    const FEW_QUERIES: f64 = 4.0;
+    /// The scan of few queries multiplies each component with four of them, in f32. That is like sixteen of bytes.
+    const FEW_QUERIES: f64 = 16.0;
 
     match class {
         Class::ConflictMatrix | Class::CosineDeltas => DELTA_PLANES * DELTA_PLANES,

@@ -12,7 +12,7 @@ use crate::platform::cpu_level::CpuLevel;
 use crate::run::Class;
 use crate::types::Similarity;
 
-/// A join also centres its rows and bounds their rounding. Coding them takes this many times as long as for a search.
+/// A join prepares each row twice, or also bounds its rounding. That takes this many times as long as for a search.
 const JOIN_CODING: f64 = 2.5;
 /// Choosing among a row's shortlist of entries, and using the result, takes this many times as long as coding the row.
 const LOOKUP_CODING: f64 = 1.5;

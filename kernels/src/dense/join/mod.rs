@@ -27,7 +27,7 @@ use self::filter::{Basis, CodedSide, United};
 pub(crate) use self::job::{JoinJob, PairSink};
 pub(crate) use self::reach::{ReachFilter, ReachTrial};
 pub(crate) use self::scorer::Scorer;
-pub(crate) use self::space::JoinSpace;
+use self::space::JoinSpace;
 use crate::coding::sample;
 use crate::platform::isa::Level;
 use crate::types::{Cancellation, DensePairs, Metric, ScoredPair, SearchRows, Threshold};

@@ -6,8 +6,6 @@
 
 use pulp::Simd;
 
-#[cfg(feature = "gpu")]
-use crate::coding::row_coder::RowCoder;
 use crate::coding::sample::{Sample, median};
 use crate::coding::selection::RowSelection;
 use crate::coding::{principal, wide};
@@ -29,7 +27,7 @@ const ITERATIONS: usize = 5;
 const MAX_COMPONENT: f64 = 1e13;
 
 /// What both sides of a join share.
-pub(crate) struct JoinSpace<'a> {
+pub(super) struct JoinSpace<'a> {
     pub(super) level: Level,
     pub(super) metric: Metric,
     pub(super) threshold: Threshold,
@@ -44,7 +42,7 @@ pub(crate) struct JoinSpace<'a> {
 
 impl<'a> JoinSpace<'a> {
     /// Centres on the median of each column of a sample of the right rows, which outliers do not move.
-    pub(crate) fn new(
+    pub(super) fn new(
         level: Level,
         pairs: DensePairs<'_>,
         metric: Metric,
@@ -78,13 +76,6 @@ impl<'a> JoinSpace<'a> {
         let square = |x: &[f64]| x.iter().zip(space.centre.iter()).map(|(x, m)| (x - m) * (x - m)).sum();
         let typical = median(vectors.chunks_exact(stride).map(square).collect()).sqrt();
         Self { unit: if typical > 1e-50 { typical } else { 1.0 }, ..space }
-    }
-
-    /// The same around the origin, where a pair needs as much with either sign.
-    #[cfg(feature = "gpu")]
-    pub(crate) fn uncentred(mut self) -> Self {
-        self.centre.fill(0.0);
-        Self { centre_square: 0.0, unit: 1.0, ..self }
     }
 
     /// The leading principal directions of centred rows. The sample grows with the number of rows that they will `serve`.
@@ -123,25 +114,6 @@ impl<'a> JoinSpace<'a> {
                 *x = x.clamp(-most, most);
             }
         }
-    }
-
-    /// Centres the row that a coder has loaded, and returns its [`need`](Self::need).
-    #[cfg(feature = "gpu")]
-    pub(crate) fn centre_loaded(&self, coder: &mut RowCoder<'_>) -> f64 {
-        struct Centre<'a>(&'a JoinSpace<'a>, &'a mut [f64]);
-
-        impl pulp::WithSimd for Centre<'_> {
-            type Output = f64;
-
-            #[inline(always)]
-            fn with_simd<S: Simd>(self, simd: S) -> f64 {
-                let Self(space, vector) = self;
-                space.centre(simd, vector);
-                space.need(simd, vector, wide::dot(simd, vector, vector))
-            }
-        }
-
-        self.level.dispatch(Centre(self, &mut coder.vector))
     }
 
     /// c(a) = m·a + m·m/2, so that a dot product is a·b + c(a) + c(b).

@@ -4,13 +4,14 @@
 
 use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
-use crate::gpu::{dense_join, int8, kmeans, quantize, search, sparse_join};
+use crate::gpu::device::passed::Tile;
+use crate::gpu::{dense_join, int8, kmeans, lists, search, sparse_join};
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::planner::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::types::{
-    ByteView, Cancellation, Codebook, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError,
-    Metric, Pairs, ScoredPair, SearchRows, SearchSpec, Similarity, SparseBatch, Threshold,
+    Cancellation, Decimal, DensePairs, DenseView, Int8Mode, Int8Rows, KernelError, Metric, Pairs, ScoredPair,
+    SearchSpec, Similarity, SparseBatch, Threshold,
 };
 use crate::{convert, dense, sparse};
 
@@ -25,43 +26,71 @@ pub(in crate::gpu) fn pair_lists(gpu: &Gpu, similarity: Similarity) -> Result<()
     }
 }
 
-/// Searches bytes, where integers alone decide, their cosines, and floats with a common mean, which have heads.
-pub(in crate::gpu) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
-    for (rows, dim) in SHAPES {
-        let codes = codes(rows, dim, -128);
-        let bytes = SearchRows::Bytes(ByteView::new(&codes, rows, dim).map_err(refused)?);
-        let floats: Vec<f32> = codes.iter().map(|&code| f32::from(code) + 300.0).collect();
-        let floats = SearchRows::F32(DenseView::new(&floats, rows, dim).map_err(refused)?);
-
-        if !searches_agree(gpu, level, bytes)? {
-            return Ok(false);
-        }
-        // The largest shape is there for its sums, which only bytes reach.
-        if dim < 1_000 && !searches_agree(gpu, level, floats)? {
-            return Ok(false);
-        }
+/// The tile for lists of candidates, which is tested, timed and chosen on the first call.
+pub(in crate::gpu) fn tile(gpu: &Gpu, level: Level) -> Result<Tile, Fault> {
+    // No `get_or_init`: the tests use the pool's threads, which meanwhile may run another call up to here.
+    if let Some(&tile) = gpu.first_use().tile.get() {
+        return Ok(tile);
     }
-    Ok(true)
+    let fastest = lists::fastest_tile(gpu, |tile| {
+        if lists_agree(gpu, (level, tile))? { Ok(()) } else { Err(Fault::Mismatch("a known answer")) }
+    })?;
+    Ok(*gpu.first_use().tile.get_or_init(|| fastest))
 }
 
-/// Whether searching rows for themselves gives the reference's answer, by every metric and kind of limit.
-fn searches_agree(gpu: &Gpu, level: Level, view: SearchRows<'_>) -> Result<bool, Fault> {
-    let few = view.gather(0..view.rows().min(5));
-    for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
-        let corpus = Corpus::unpacked(view);
-        for (k, threshold) in [(Some(2), None), (None, Some(Decimal::from_ten_thousandths(7_000).into()))] {
-            let spec = SearchSpec::new(metric, k, threshold);
-            // Few queries have a scan of their own.
-            for queries in [view, view.view_of(&few).into()] {
-                let found = search::search(gpu, level, &corpus, queries, spec, Cancellation::NONE)?;
-                let (expected, _) = dense::reference::search::search(view, queries, spec, Cancellation::NONE);
-                if found != expected {
-                    return Ok(false);
-                }
-            }
+/// Searches and joins rows, among them equal, opposite and zero ones.
+///
+/// A search for all rows compares every product with its bounds. The long rows are there for that: their sums grow, and
+/// then cancel, which only a device that sums as precisely as the bound assumes gets right.
+fn lists_agree(gpu: &Gpu, sides: (Level, Tile)) -> Result<bool, Fault> {
+    const LONG: usize = 512;
+
+    let cancelling = |at: usize| {
+        let (row, column) = (at / LONG, at % LONG);
+        let sign = if (row % 2 == 1) != (row % 4 >= 2 && column >= LONG / 2) { -1.0 } else { 1.0 };
+        sign * (1.0 + ((row * 7 + column * 3) % 11) as f32 / 16.0)
+    };
+    let long = Vec::from_iter((0..20 * LONG).map(cancelling));
+    let long = DenseView::new(&long, 20, LONG).map_err(refused)?;
+    let mut short = Vec::from_iter(codes(150, 19, -127).into_iter().map(f32::from));
+    short[..19].fill(0.0);
+    let short = DenseView::new(&short, 150, 19).map_err(refused)?;
+
+    let searches = [
+        (long, long, Metric::Dot, long.rows()),
+        (short, short, Metric::Cosine, 3),
+        // Few queries have a scan of their own.
+        (short, short.slice(1, 5), Metric::L2, 2),
+    ];
+    for (rows, queries, metric, k) in searches {
+        let spec = SearchSpec::new(metric, Some(k), None);
+        let found =
+            search::search(gpu, sides, &Corpus::unpacked(rows), queries.into(), spec, Cancellation::NONE)?;
+        let (expected, _) =
+            dense::reference::search::search(rows.into(), queries.into(), spec, Cancellation::NONE);
+        if found != expected {
+            return Ok(false);
         }
     }
-    Ok(true)
+    pairs_by_magnitude_agree(gpu, sides, short.slice(0, 40))
+}
+
+fn pairs_by_magnitude_agree(gpu: &Gpu, sides: (Level, Tile), rows: DenseView<'_>) -> Result<bool, Fault> {
+    let [any, threshold] = [-10_000, 2_000].map(|n| Threshold::from(Decimal::from_ten_thousandths(n)));
+    let all = 0..rows.rows();
+    let mut expected =
+        dense::reference::join::pairs_of(DensePairs::of(rows), all, Metric::Cosine, any, Cancellation::NONE);
+    expected.retain(|pair| pair.score.abs() >= threshold.to_f64());
+
+    let pairs = DensePairs::by_magnitude(rows.into());
+    let mut join =
+        dense_join::DeviceDenseJoin::new(gpu, sides, pairs, (Metric::Cosine, threshold), Cancellation::NONE)?;
+    let mut found = Vec::new();
+    while let Some((_, chunk)) = join.next_chunk()? {
+        found.extend(chunk);
+    }
+    let rows_of = |pair: &ScoredPair| (pair.left, pair.right);
+    Ok(found.iter().map(rows_of).eq(expected.iter().map(rows_of)))
 }
 
 /// Clusters codes.
@@ -78,26 +107,6 @@ pub(in crate::gpu) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Faul
             crate::kmeans::reference::codes::kmeans_codes(&codes, dim, &options).map_err(refused)?;
         if found != expected {
             return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-/// Looks up nearest entries by every metric, which tests the filter of deltas and of f32 k-means too.
-pub(in crate::gpu) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
-    for (rows, entries, dim) in [(3, 2, 1), (65, 70, 19), (5, 4, 1_100)] {
-        let values: Vec<f32> = codes(rows + entries, dim, -127).into_iter().map(f32::from).collect();
-        let (book, queries) = values.split_at(entries * dim);
-        // Rows both longer and shorter than the entries.
-        let queries: Vec<f32> = (0..).zip(queries).map(|(at, x)| x * [0.3, 1.0, 2.5][at / dim % 3]).collect();
-        let queries = DenseView::new(&queries, rows, dim).map_err(refused)?;
-
-        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
-            let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
-            let found = quantize::quantize(gpu, level, &book, queries, Cancellation::NONE)?;
-            if found != crate::kmeans::reference::quantize::quantize(&book, queries, Cancellation::NONE) {
-                return Ok(false);
-            }
         }
     }
     Ok(true)
@@ -188,62 +197,6 @@ fn pairs_agree(
     }
     let expected = sparse::reference::all_pairs::all_pairs(pairs, similarity, at_least, Cancellation::NONE);
     Ok(found == expected)
-}
-
-/// Joins rows of several lengths by every metric.
-pub(in crate::gpu) fn dense_pairs(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
-    for (rows, dim) in [(7, 1), (65, 67), (12, 1_100)] {
-        let value = |(at, code): (usize, i8)| f32::from(code) * [1e-3, 4e-4, 2e-3][at / dim % 3];
-        let values: Vec<f32> = codes(rows, dim, -127).into_iter().enumerate().map(value).collect();
-        let pairs = DensePairs::of(DenseView::new(&values, rows, dim).map_err(refused)?);
-
-        for (metric, threshold) in [(Metric::Dot, -100), (Metric::Cosine, 2_000), (Metric::L2, 8_000)] {
-            let threshold = Decimal::from_ten_thousandths(threshold).into();
-            let expected =
-                dense::reference::join::pairs_of(pairs, 0..rows, metric, threshold, Cancellation::NONE);
-            if dense_join_on(gpu, level, pairs, metric, threshold)? != expected {
-                return Ok(false);
-            }
-        }
-    }
-    Ok(true)
-}
-
-/// Joins rows of which some are alike and some opposite.
-pub(in crate::gpu) fn pairs_by_magnitude(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
-    const ROWS: usize = 65;
-    const DIM: usize = 67;
-
-    let values = Vec::from_iter(codes(ROWS, DIM, -127).into_iter().map(f32::from));
-    let rows = DenseView::new(&values, ROWS, DIM).map_err(refused)?;
-    let [any, threshold] = [-10_000, 2_000].map(|n| Threshold::from(Decimal::from_ten_thousandths(n)));
-    let mut expected = dense::reference::join::pairs_of(
-        DensePairs::of(rows),
-        0..ROWS,
-        Metric::Cosine,
-        any,
-        Cancellation::NONE,
-    );
-    expected.retain(|pair| pair.score.abs() >= threshold.to_f64());
-
-    let found = dense_join_on(gpu, level, DensePairs::by_magnitude(rows.into()), Metric::Cosine, threshold)?;
-    let rows_of = |pair: &ScoredPair| (pair.left, pair.right);
-    Ok(found.iter().map(rows_of).eq(expected.iter().map(rows_of)))
-}
-
-fn dense_join_on(
-    gpu: &Gpu,
-    level: Level,
-    pairs: DensePairs<'_>,
-    metric: Metric,
-    threshold: Threshold,
-) -> Result<Vec<ScoredPair>, Fault> {
-    let mut join = dense_join::DeviceDenseJoin::new(gpu, level, pairs, metric, threshold)?;
-    let mut found = Vec::new();
-    while let Some((_, chunk)) = join.next_chunk(Cancellation::NONE)? {
-        found.extend(chunk);
-    }
-    Ok(found)
 }
 
 /// The inputs here are valid by construction, so this only spares a panic.

@@ -1,11 +1,26 @@
 //! Lists this machine's adapters in a stable order.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::{fmt, process};
 
-use super::OpenError;
+use super::visible::{Card, NVIDIA, VISIBLE_CARDS_ENV, visible};
+use super::{OpenError, vulkan};
 
-const NEEDS_DRIVER: &str = "a GPU needs its driver for Vulkan, Metal or DX12, and an NVIDIA container the driver capability graphics";
+/// What to install if no real GPU is found. It is specific if the system has a card's device file.
+#[doc(hidden)]
+#[must_use]
+pub fn driver_advice() -> &'static str {
+    if Path::new("/dev/nvidiactl").exists() {
+        "an NVIDIA card is present, but Vulkan does not offer it. Install libvulkan1 and libegl1, and give a container the \
+         driver capability graphics. A MIG slice has no Vulkan"
+    } else if Path::new("/dev/dri/renderD128").exists() {
+        "a graphics card is present, but Vulkan does not offer it. Install libvulkan1 and mesa-vulkan-drivers, and join the \
+         group that owns /dev/dri/renderD128"
+    } else {
+        "a GPU needs its driver for Vulkan, Metal or DX12, and an NVIDIA container the driver capability graphics"
+    }
+}
 
 /// One adapter. `gpu:N` selects it by its number.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,8 +96,9 @@ impl Adapter {
     pub fn software_warning(&self) -> Option<String> {
         (self.kind == AdapterKind::Software).then(|| {
             format!(
-                "{self} computes on the CPU, and is far slower than the device cpu. No real GPU was found; an NVIDIA \
-                 container needs the driver capability graphics. Name gpu:{} to use this adapter without a warning",
+                "{self} computes on the CPU, and is far slower than the device cpu. No real GPU was found: {}. Name gpu:{} \
+                 to use this adapter without a warning",
+                driver_advice(),
                 self.number
             )
         })
@@ -109,7 +125,9 @@ pub fn adapters() -> Result<Vec<Adapter>, OpenError> {
 static LOADED_BY: AtomicU32 = AtomicU32::new(0);
 
 /// Whether this process was forked from one that had loaded the drivers. Their threads are then gone.
-pub(in crate::gpu) fn are_drivers_inherited() -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn are_drivers_inherited() -> bool {
     let loaded_by = LOADED_BY.load(Relaxed);
     loaded_by != 0 && loaded_by != process::id()
 }
@@ -122,7 +140,7 @@ pub(in crate::gpu) fn instance() -> wgpu::Instance {
     descriptor.backends = wgpu::Backends::PRIMARY;
     descriptor.flags =
         wgpu::InstanceFlags::empty().with_env() & wgpu::InstanceFlags::ALLOW_UNDERLYING_NONCOMPLIANT_ADAPTER;
-    wgpu::Instance::new(descriptor)
+    vulkan::instance_without_windows(&descriptor).unwrap_or_else(|| wgpu::Instance::new(descriptor))
 }
 
 /// Every adapter with its description, at least one.
@@ -133,7 +151,21 @@ pub(in crate::gpu) fn found(instance: &wgpu::Instance) -> Result<Vec<(Adapter, w
         let options = wgpu::RequestAdapterOptions::default();
         match pollster::block_on(instance.request_adapter(&options)) {
             Ok(adapter) => found.push(adapter),
-            Err(error) => return Err(OpenError::NoAdapter { reason: format!("{NEEDS_DRIVER} ({error})") }),
+            Err(error) => {
+                return Err(OpenError::NoAdapter { reason: format!("{} ({error})", driver_advice()) });
+            }
+        }
+    }
+
+    if let Ok(setting) = std::env::var(VISIBLE_CARDS_ENV) {
+        found = visible(found, &setting, |adapter| {
+            let info = adapter.get_info();
+            (info.vendor == NVIDIA).then(|| Card { bus: info.device_pci_bus_id, uuid: vulkan::uuid(adapter) })
+        });
+        if found.is_empty() {
+            return Err(OpenError::NoAdapter {
+                reason: format!("{VISIBLE_CARDS_ENV}={setting:?} names none of the cards"),
+            });
         }
     }
 

@@ -9,6 +9,8 @@ pub(in crate::gpu) struct InFlight<'a> {
     gpu: &'a Gpu,
     download: Download,
     submission: wgpu::SubmissionIndex,
+    /// The device's submissions up to this one.
+    number: u64,
     is_awaited: bool,
 }
 
@@ -16,12 +18,15 @@ impl<'a> InFlight<'a> {
     pub(in crate::gpu) fn start(gpu: &'a Gpu, stages: &[Stage<'_>]) -> Result<Self, Fault> {
         let download = Download::new(gpu, stages.iter().flat_map(|stage| stage.reads))?;
         let submission = gpu.start(stages, Some(&download))?;
-        Ok(Self { gpu, download, submission, is_awaited: false })
+        Ok(Self { gpu, download, submission, number: gpu.submissions(), is_awaited: false })
     }
 
     /// Waits for the readbacks of all stages. Each has the length that was asked for.
     pub(in crate::gpu) fn finish(mut self) -> Result<Vec<Vec<u32>>, Fault> {
         self.is_awaited = true;
+        if self.gpu.submissions() == self.number {
+            self.gpu.counts().add_idle_wait();
+        }
         self.gpu.read(&self.download, self.submission.clone(), |readbacks| Ok(copies(readbacks)))
     }
 }

@@ -6,12 +6,11 @@ use std::{mem, process};
 
 use super::Gpu;
 use super::fault::Fault;
-use crate::accelerator::host::Phase;
 
 /// The least size of a buffer; sizes are powers of two, so that few of them serve all.
 const MIN_BYTES: u64 = 256;
-/// A write of this many bytes is submitted immediately, because until then the driver holds a copy of them.
-const FLUSH_BYTES: usize = 512 << 10;
+/// Idle buffers beyond this many bytes are released after an operation, since other programs share the device.
+const MAX_IDLE_BYTES: u64 = 512 << 20;
 /// The limit is not lowered below this when the driver runs out of memory.
 const MIN_LIMIT: u64 = 64 << 20;
 
@@ -132,6 +131,21 @@ impl Memory {
         state.free_unused();
     }
 
+    /// Releases the largest idle buffers until few bytes are idle.
+    pub(in crate::gpu) fn trim(&self) {
+        let mut state = lock(&self.0);
+        let mut idle: u64 = state.free.iter().map(wgpu::Buffer::size).sum();
+        if idle > MAX_IDLE_BYTES {
+            state.free.sort_unstable_by_key(wgpu::Buffer::size);
+        }
+        while idle > MAX_IDLE_BYTES
+            && let Some(largest) = state.free.pop()
+        {
+            idle -= largest.size();
+            state.bytes -= largest.size();
+        }
+    }
+
     /// After the driver ran out of memory: lowers the limit to what it did grant, and releases idle buffers. Returns
     /// `false`, and does nothing, the second time.
     pub(in crate::gpu) fn shrink(&self) -> bool {
@@ -204,23 +218,6 @@ impl Memory {
         let lease = self.lease(gpu, bytes.len() as u64, usage | wgpu::BufferUsages::COPY_DST)?;
         lease.write(gpu, 0, bytes)?;
         Ok(lease)
-    }
-}
-
-impl Lease {
-    /// Copies bytes into the buffer, from the byte `at` on.
-    pub(in crate::gpu) fn write(&self, gpu: &Gpu, at: usize, bytes: &[u8]) -> Result<(), Fault> {
-        gpu.checked_queue(|queue| {
-            // If wgpu gives no staging memory, it reports an error.
-            if let Some(size) = wgpu::BufferSize::new(bytes.len() as u64)
-                && let Some(mut staging) = queue.write_buffer_with(self, at as u64, size)
-            {
-                Phase::Copying.run(|| staging.copy_from_slice(bytes));
-            }
-            if bytes.len() >= FLUSH_BYTES {
-                queue.submit([]);
-            }
-        })
     }
 }
 

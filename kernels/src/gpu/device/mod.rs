@@ -2,13 +2,14 @@
 //!
 //! | modules | what they hold |
 //! |---|---|
-//! | `adapters`, `options` | finding and configuring a device |
+//! | `adapters`, `visible`, `vulkan`, `options` | finding and configuring a device |
 //! | `fault`, `passed` | what disables it, and the self-tests that it has passed |
-//! | `memory`, `staged`, `pipelines` | buffers, rows that may not fit, compiled kernels |
-//! | `submit`, `in_flight`, `wait` | submissions, their readbacks, and timeouts |
-//! | `link`, `rate` | its measured latency, bandwidth and speed |
+//! | `memory`, `upload`, `staged`, `pipelines` | buffers and their filling, rows that may not fit, compiled kernels |
+//! | `submit`, `stream`, `in_flight`, `wait` | submissions, their readbacks, and timeouts |
+//! | `link`, `rate`, `counts` | its measured latency, bandwidth and speed, and what it has done |
 
 pub(super) mod adapters;
+pub(super) mod counts;
 pub(super) mod fault;
 pub(super) mod in_flight;
 pub(super) mod link;
@@ -18,7 +19,11 @@ pub(super) mod passed;
 pub(super) mod pipelines;
 pub(super) mod rate;
 pub(super) mod staged;
+pub(super) mod stream;
 pub(super) mod submit;
+mod upload;
+mod visible;
+mod vulkan;
 pub(super) mod wait;
 
 use std::fmt;
@@ -26,10 +31,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use tensor_shaders::lists::{MATRICES, MATRIX_SHARED_BYTES, MatrixShader};
 use tensor_shaders::tile::SIDE;
 use tensor_shaders::{MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES};
 
-use self::adapters::{Adapter, found, instance};
+use self::adapters::{Adapter, AdapterKind, found, instance};
+use self::counts::{Counters, ListCounts};
 use self::fault::Fault;
 use self::memory::Memory;
 use self::options::Options;
@@ -43,6 +50,14 @@ use crate::run::Fallback;
 const MAX_PART_BYTES: u64 = 128 << 20;
 /// This many transient buffers of the greatest size would fill the memory limit.
 const TRANSIENT_BUFFERS: u64 = 16;
+
+/// The limit on memory where the card's is not known, or is that of the CPU.
+const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
+/// What a scan on the matrix units needs.
+const MATRIX_FEATURES: wgpu::Features = wgpu::Features::EXPERIMENTAL_COOPERATIVE_MATRIX
+    .union(wgpu::Features::SHADER_F16)
+    .union(wgpu::Features::SUBGROUP)
+    .union(wgpu::Features::SUBGROUP_BARRIER);
 
 /// A GPU that has passed its self-tests. Share one among all threads.
 pub struct Gpu {
@@ -60,7 +75,10 @@ pub struct Gpu {
     hung: AtomicBool,
     submissions: AtomicU64,
     most_passes: AtomicU64,
+    counts: Counters,
     first_use: FirstUse,
+    /// The scan that suits its matrix units, if it has any.
+    matrices: Option<&'static MatrixShader>,
     /// Products of 16 bytes a second, as measured on opening; 0 until then.
     rate: f64,
 }
@@ -83,7 +101,11 @@ pub enum OpenError {
         adapters: Vec<Adapter>,
     },
     /// There are only software adapters, which are slower than the CPU kernels.
-    #[error("only software adapters found, which are slower than the CPU: {}", list(adapters))]
+    #[error(
+        "only software adapters found, which are slower than the CPU: {}; {}",
+        list(adapters),
+        adapters::driver_advice()
+    )]
     OnlySoftware {
         /// The available adapters.
         adapters: Vec<Adapter>,
@@ -126,6 +148,34 @@ fn required_limits(offered: &wgpu::Limits) -> wgpu::Limits {
     }
 }
 
+/// The first scan whose matrices the adapter has.
+fn matrices_of(adapter: &wgpu::Adapter) -> Option<&'static MatrixShader> {
+    use wgpu::CooperativeScalarType::{F16, F32};
+
+    let has_room = adapter.limits().max_compute_workgroup_storage_size >= MATRIX_SHARED_BYTES;
+    if !adapter.features().contains(MATRIX_FEATURES) || !has_room {
+        return None;
+    }
+    let lanes = adapter.get_info().subgroup_min_size;
+    let offered = adapter.cooperative_matrix_properties();
+    MATRICES.iter().filter(|scan| lanes >= scan.min_lanes).find(|scan| {
+        offered.iter().any(|one| {
+            [one.m_size, one.n_size, one.k_size] == [scan.side; 3] && one.ab_type == F16 && one.cr_type == F32
+        })
+    })
+}
+
+/// Adds what a scan on the matrix units needs.
+#[expect(unsafe_code, reason = "wgpu calls its cooperative matrices experimental")]
+fn request_matrices(descriptor: &mut wgpu::DeviceDescriptor<'_>) {
+    descriptor.required_features = MATRIX_FEATURES;
+    descriptor.required_limits.max_compute_workgroup_storage_size = MATRIX_SHARED_BYTES;
+    // SAFETY: wgpu does not check the bounds of a matrix's loads and stores. Only `matrix_scan.wgsl` has any. It loads
+    // within tiles, and a buffer of rows always has whole ones. It stores within its subgroup's share of an array that has
+    // room for the smallest subgroups that `matrices_of` accepts.
+    descriptor.experimental_features = unsafe { wgpu::ExperimentalFeatures::enabled() };
+}
+
 impl Gpu {
     pub(super) fn untested(number: usize, options: Options) -> Result<Self, OpenError> {
         let instance = instance();
@@ -136,16 +186,23 @@ impl Gpu {
         }
         let (described, adapter) = found.swap_remove(number);
 
-        let descriptor = wgpu::DeviceDescriptor {
+        let matrices = matrices_of(&adapter).filter(|_| options.matrices != Some(false));
+        let mut descriptor = wgpu::DeviceDescriptor {
             required_limits: required_limits(&adapter.limits()),
             // Otherwise wgpu takes memory in blocks of up to 256 MiB, which no limit of ours counts.
             memory_hints: wgpu::MemoryHints::MemoryUsage,
             ..Default::default()
         };
+        if matrices.is_some() {
+            request_matrices(&mut descriptor);
+        }
         let (device, queue) = pollster::block_on(adapter.request_device(&descriptor))
             .map_err(|error| OpenError::Refused { adapter: described.clone(), reason: error.to_string() })?;
 
-        Ok(Self::new(described, device, queue, options))
+        let own_memory = vulkan::memory_bytes(&adapter).filter(|_| described.kind == AdapterKind::Discrete);
+        let memory_bytes =
+            options.memory_limit().or(own_memory.map(|bytes| bytes / 2)).unwrap_or(DEFAULT_MEMORY_BYTES);
+        Ok(Self { matrices, ..Self::new(described, device, queue, Options { memory_bytes, ..options }) })
     }
 
     /// Runs the `test`, and measures the rate.
@@ -181,7 +238,9 @@ impl Gpu {
             hung: AtomicBool::new(false),
             submissions: AtomicU64::new(0),
             most_passes: AtomicU64::new(0),
+            counts: Counters::default(),
             first_use: FirstUse::default(),
+            matrices: None,
             rate: 0.0,
         }
     }
@@ -252,6 +311,28 @@ impl Gpu {
     #[must_use]
     pub fn most_passes(&self) -> u64 {
         self.most_passes.load(Ordering::Relaxed)
+    }
+
+    /// What the lists of candidates have cost so far, for tests and benchmarks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn list_counts(&self) -> ListCounts {
+        self.counts.read()
+    }
+
+    /// The shader that multiplies dense rows, with its multiply-adds per second. It is chosen on its first use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tile(&self) -> Option<(&'static str, f64)> {
+        self.first_use.tile.get().map(|tile| (tile.shader.name, tile.rate))
+    }
+
+    pub(super) const fn matrices(&self) -> Option<&'static MatrixShader> {
+        self.matrices
+    }
+
+    pub(super) const fn counts(&self) -> &Counters {
+        &self.counts
     }
 
     pub(super) fn count_passes(&self, passes: u64) {
@@ -385,7 +466,9 @@ impl Gpu {
             return Err(Fallback::Quarantined);
         }
 
-        compute(self).map_err(|fault| {
+        let result = compute(self);
+        self.memory.trim();
+        result.map_err(|fault| {
             let reason = fault.fallback();
             self.handle_fault(fault);
             reason

@@ -7,7 +7,8 @@ use std::time::Duration;
 /// Resource limits and the fault callback of a device.
 #[derive(Clone)]
 pub struct Options {
-    /// Bytes of device memory that all buffers together may take. Default: 2 GiB.
+    /// Bytes of device memory that all buffers together may take. The default, 0, follows the card: half of its own memory
+    /// if Vulkan reports that, and otherwise 2 GiB.
     pub memory_bytes: u64,
     /// Maximum bytes of rows in one buffer; larger batches are split. Default: the adapter's limit, often only 128 MiB.
     pub buffer_bytes: u64,
@@ -20,10 +21,13 @@ pub struct Options {
     /// join holds from 2¹² to 2²⁰.
     pub list_entries: usize,
     /// Maximum 16-byte products in one submission. Default: what the device does in 30 ms at the rate measured when it
-    /// is opened, from 2²⁵ to 2³⁴. That is far below the timeout at which an operating system resets a device.
+    /// is opened, from 2²⁵ to 2³⁸. That is far below the timeout at which an operating system resets a device.
     pub work: Option<u64>,
     /// Called once, with a one-line message, when a fault disables the device.
     pub on_fault: Option<Arc<OnFault>>,
+    /// Whether to use the matrix units, for tests. By default they are used if that is faster.
+    #[doc(hidden)]
+    pub matrices: Option<bool>,
     /// Modifies what is read from the device, so that tests can inject wrong results.
     #[doc(hidden)]
     pub tamper: Option<Arc<Tamper>>,
@@ -37,15 +41,23 @@ type Tamper = dyn Fn(&mut Vec<Vec<u32>>) + Send + Sync;
 impl Default for Options {
     fn default() -> Self {
         Self {
-            memory_bytes: 2 << 30,
+            memory_bytes: 0,
             buffer_bytes: u64::MAX,
             timeout: Duration::from_secs(10),
             least_pairs: 1 << 10,
             list_entries: 1 << 22,
             work: None,
             on_fault: None,
+            matrices: None,
             tamper: None,
         }
+    }
+}
+
+impl Options {
+    /// The limit on memory, unless it follows the card.
+    pub(in crate::gpu) fn memory_limit(&self) -> Option<u64> {
+        (self.memory_bytes > 0).then_some(self.memory_bytes)
     }
 }
 

@@ -1,20 +1,30 @@
 //! Which known-answer tests of `checks/first_use.rs` a device has passed.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Release};
+
+use tensor_shaders::{Entry, Shader};
 
 use super::fault::Fault;
 
 /// Which operations have passed.
 #[derive(Debug, Default)]
 pub(in crate::gpu) struct FirstUse {
-    pub(in crate::gpu) search: SelfTest,
+    pub(in crate::gpu) tile: OnceLock<Tile>,
     pub(in crate::gpu) kmeans: SelfTest,
-    pub(in crate::gpu) nearest: SelfTest,
     pub(in crate::gpu) int8: SelfTest,
     pub(in crate::gpu) jaccard_pairs: SelfTest,
     pub(in crate::gpu) cosine_pairs: SelfTest,
-    pub(in crate::gpu) dense_pairs: SelfTest,
-    pub(in crate::gpu) pairs_by_magnitude: SelfTest,
+}
+
+/// A way to multiply rows of float16 that has passed its tests.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::gpu) struct Tile {
+    pub(in crate::gpu) shader: &'static Shader,
+    pub(in crate::gpu) entry: Entry,
+    /// Multiply-adds in a second, and in one submission.
+    pub(in crate::gpu) rate: f64,
+    pub(in crate::gpu) submission_products: u64,
 }
 
 /// Whether one operation has passed.

@@ -18,10 +18,10 @@ pub(in crate::gpu) const PRODUCT_BYTES: usize = 16;
 const SUBMISSION: Duration = Duration::from_millis(30);
 /// Limits of a submission, in products of 16 bytes. The lower one also covers a measurement that was disturbed.
 const MIN_WORK: u64 = 1 << 25;
-const MAX_WORK: u64 = 1 << 34;
-/// Rows of the probes, and chunks of 16 bytes in a row. At 10¹⁴ products of bytes a second, the last takes 170 µs.
-const ROWS: [usize; 9] = [32, 64, 128, 256, 512, 1_024, 2_048, 4_096, 8_192];
-const CHUNKS: usize = 16;
+const MAX_WORK: u64 = 1 << 38;
+/// The probes of bytes. At 10¹⁴ products a second, the last takes 170 µs.
+const PROBES: Probes = Probes { rows: &[32, 64, 128, 256, 512, 1_024, 2_048, 4_096, 8_192], columns: 256 };
+const CHUNKS: usize = PROBES.columns / PRODUCT_BYTES;
 /// A probe is long enough if it takes this much more than the smallest, which is all latency.
 const LONG_ENOUGH: Duration = Duration::from_millis(2);
 /// A shorter probe counts as this many seconds, which keeps the rate finite.
@@ -34,29 +34,42 @@ pub(in crate::gpu) fn work(rate: f64) -> u64 {
 
 /// Products of 16 bytes per second, from growing probes.
 pub(in crate::gpu) fn measure(gpu: &Gpu) -> Result<f64, Fault> {
-    rate_of(|rows| probe(gpu, rows))
+    PROBES.rate(|rows| probe(gpu, rows))
 }
 
-fn rate_of(probe: impl Fn(usize) -> Result<Duration, Fault>) -> Result<f64, Fault> {
-    let mut rate = 0f64;
-    let mut latency = Duration::MAX;
-    for rows in ROWS {
-        let time = match probe(rows) {
-            Ok(time) => time,
-            Err(Fault::OverCap { .. }) => break,
-            Err(fault) => return Err(fault),
-        };
-        latency = latency.min(time);
+/// Growing tables, all of whose pairs are multiplied.
+pub(in crate::gpu) struct Probes {
+    pub(in crate::gpu) rows: &'static [usize],
+    pub(in crate::gpu) columns: usize,
+}
 
-        // Beyond the smallest probe. Where that is little, the rate errs on the low side.
-        let further_time = (time - latency).max(time / 2);
-        let further_products = ((rows * rows - ROWS[0] * ROWS[0]) * CHUNKS).max(1) as f64;
-        rate = rate.max(further_products / further_time.as_secs_f64().max(MIN_PROBE_S));
-        if time > latency.saturating_add(LONG_ENOUGH) {
-            break;
+impl Probes {
+    /// Products of 16 components per second, given the time for a number of rows.
+    pub(in crate::gpu) fn rate(
+        &self,
+        probe: impl Fn(usize) -> Result<Duration, Fault>,
+    ) -> Result<f64, Fault> {
+        let products = |rows: usize| (rows as f64).powi(2) * (self.columns / PRODUCT_BYTES) as f64;
+        let mut rate = 0f64;
+        let mut latency = Duration::MAX;
+        for &rows in self.rows {
+            let time = match probe(rows) {
+                Ok(time) => time,
+                Err(Fault::OverCap { .. }) => break,
+                Err(fault) => return Err(fault),
+            };
+            latency = latency.min(time);
+
+            // Beyond the smallest probe. Where that is little, the rate errs on the low side.
+            let further_time = (time - latency).max(time / 2);
+            let further_products = (products(rows) - products(self.rows[0])).max(1.0);
+            rate = rate.max(further_products / further_time.as_secs_f64().max(MIN_PROBE_S));
+            if time > latency.saturating_add(LONG_ENOUGH) {
+                break;
+            }
         }
+        Ok(rate)
     }
-    Ok(rate)
 }
 
 /// The better of two times for all pairs of so many zero rows. It uses the conflict kernel, which opening has compiled.
@@ -87,9 +100,7 @@ fn probe(gpu: &Gpu, rows: usize) -> Result<Duration, Fault> {
         workgroups: (groups, groups),
         cleared: &[],
     };
-    let first = gpu.time(&[dispatch])?;
-    let second = gpu.time(&[dispatch])?;
-    Ok(first.min(second))
+    gpu.best_time(dispatch)
 }
 
 #[cfg(test)]
@@ -100,7 +111,7 @@ mod tests {
     fn the_probes_tell_the_rate_of_any_device_from_its_latency() {
         for rate in [1e9, 1e11, 1e13, 1e14] {
             let time = |rows: usize| (rows * rows * CHUNKS * PRODUCT_BYTES) as f64 / rate + 100e-6;
-            let measured = rate_of(|rows| Ok(Duration::from_secs_f64(time(rows)))).unwrap();
+            let measured = PROBES.rate(|rows| Ok(Duration::from_secs_f64(time(rows)))).unwrap();
             let ratio = PRODUCT_BYTES as f64 * measured / rate;
             assert!((0.9..1.2).contains(&ratio), "{ratio} at {rate:.0e}");
         }

@@ -111,12 +111,14 @@ impl Gpu {
         self.submit_batches(&batches, reads, meanwhile, read)
     }
 
-    /// Runs dispatches, reads nothing, and returns how long that took.
-    pub(in crate::gpu) fn time(&self, dispatches: &[Dispatch<'_>]) -> Result<Duration, Fault> {
-        let began = Instant::now();
-        let submission = self.start(&[Stage { dispatches, reads: &[] }], None)?;
-        self.wait(submission)?;
-        Ok(began.elapsed())
+    /// Runs a dispatch twice, and returns the shorter time.
+    pub(in crate::gpu) fn best_time(&self, dispatch: Dispatch<'_>) -> Result<Duration, Fault> {
+        let time = || {
+            let began = Instant::now();
+            let submission = self.start(&[Stage { dispatches: &[dispatch], reads: &[] }], None)?;
+            self.wait(submission).map(|()| began.elapsed())
+        };
+        Ok(time()?.min(time()?))
     }
 
     /// One submission for each of at least one batch. Two are in flight, so that the device never waits for the host,

@@ -17,8 +17,18 @@ const DRAIN_STEPS: usize = 120;
 impl Gpu {
     /// Waits for a submission as long as the options allow.
     pub(in crate::gpu) fn wait(&self, submission: SubmissionIndex) -> Result<(), Fault> {
+        self.wait_for(Some(submission))
+    }
+
+    /// Runs the callbacks of whatever has finished, without waiting.
+    pub(super) fn run_callbacks(&self) -> Result<(), Fault> {
+        self.poll(None, Duration::ZERO).map(drop)
+    }
+
+    /// The same as [`wait`](Self::wait), or without a submission for all of them.
+    pub(super) fn wait_for(&self, submission: Option<SubmissionIndex>) -> Result<(), Fault> {
         let timeout = self.timeout();
-        match self.poll(Some(submission), timeout)? {
+        match self.poll(submission, timeout)? {
             Ok(_) => Ok(()),
             Err(PollError::Timeout) => Err(self.timed_out(timeout)),
             Err(error @ (PollError::WrongSubmissionIndex(..) | PollError::CantWait)) => {

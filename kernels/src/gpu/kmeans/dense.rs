@@ -1,27 +1,31 @@
 //! k-means on f32 rows. The rows stay on the device, which lists the centroids that can be nearest to each in every
-//! iteration ([`crate::gpu::nearest`]). The CPU decides among them, and computes the first centroids and the means.
+//! iteration ([`crate::gpu::lists`]). The CPU decides among them, and computes the first centroids and the means.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use rayon::prelude::*;
 
 use crate::exact::nearest::nearest;
 use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
-use crate::gpu::nearest::{NearestFilter, NearestInput, NearestPart, Shortlist};
-use crate::gpu::quantize::on_cpu;
+use crate::gpu::device::passed::Tile;
+use crate::gpu::lists::{Batch, List, Lister, Queries, Space, Table};
 use crate::gpu::rows::secret::Secret;
+use crate::kmeans::quantize::quantize;
 use crate::kmeans::simd::{Means, SimdPoints};
 use crate::kmeans::{
     Clusters, DensePoints, KMeans, KMeansFitOptions, Move, Points, Rounds, Seeds, fit, for_metric, relabel,
 };
 use crate::platform::isa::{Level, compiled_for};
-use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows};
+
+/// Lists that one task decides, at least.
+const TASK_LISTS: usize = 256;
 
 /// Clusters the rows: the same answer as on the CPU. The inner error is the call's own: invalid input, or cancellation.
 pub(in crate::gpu) fn kmeans(
     gpu: &Gpu,
-    level: Level,
+    (level, tile): (Level, Tile),
     rows: DenseView<'_>,
     options: &KMeansFitOptions<'_>,
     cancellation: Cancellation,
@@ -36,19 +40,19 @@ pub(in crate::gpu) fn kmeans(
     };
 
     let dim = points.dim();
+    let cpu = SimdPoints::new(level, points, cancellation);
     let mut scratch = Vec::new();
-    let source = NearestInput::Dense(points.view().block(&mut scratch));
+    let view = cpu.points().view().block(&mut scratch);
     // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
-    let filter = NearestFilter::new(gpu, level, Metric::L2, source);
-    let k = options.k.min(points.rows()).max(given.len() / dim);
-    let ranges = filter.parts(points.rows(), k).take_while(|_| !cancellation.is_cancelled());
-    let parts = ranges.map(|range| filter.part(source, range)).collect::<Result<_, _>>()?;
-
+    let space = Arc::new(Space::new(level, Metric::L2, view.into()));
     let rows = DevicePoints {
+        gpu,
         level,
-        cpu: SimdPoints::new(level, points, cancellation),
-        filter,
-        parts,
+        tile,
+        rows: view,
+        queries: Queries::kept(gpu, &space, view.into(), Some(1))?,
+        space,
+        cpu: &cpu,
         fault: OnceLock::new(),
     };
     let trained = fit(&rows, dim, options, &given);
@@ -59,10 +63,13 @@ pub(in crate::gpu) fn kmeans(
 }
 
 struct DevicePoints<'a> {
+    gpu: &'a Gpu,
     level: Level,
-    cpu: SimdPoints<'a>,
-    filter: NearestFilter<'a>,
-    parts: Vec<NearestPart>,
+    tile: Tile,
+    rows: DenseView<'a>,
+    queries: Queries<'a>,
+    space: Arc<Space>,
+    cpu: &'a SimdPoints<'a>,
     /// The first fault. After it all rows go to centroid 0, which soon ends the training.
     fault: OnceLock<Fault>,
 }
@@ -70,51 +77,63 @@ struct DevicePoints<'a> {
 impl DevicePoints<'_> {
     /// The nearest centroid of each row; `None` once the call is cancelled.
     fn nearest(&self, centroids: &[f32]) -> Result<Option<Vec<u32>>, Fault> {
-        let mut scratch = Vec::new();
-        let rows = self.cpu.points().view().block(&mut scratch);
-        let book = Codebook::new(Metric::L2, centroids.len() / rows.dim(), rows.dim(), centroids.to_vec());
+        let dim = self.rows.dim();
         // Centroids are finite.
-        let book = book.map_err(|error| Fault::Refused(error.to_string()))?;
-        let entries = self.filter.entries(NearestInput::Dense(book.view()))?;
-        let decide = |(row, list): (usize, &Shortlist)| match list.ids() {
-            None => None,
-            Some(&[only]) => Some(only),
-            Some(ids) => Some(compiled_for(
-                Some(self.level),
-                #[inline(always)]
-                || nearest(rows.row(row), centroids, ids.iter().copied()),
-            )),
-        };
+        let book = Codebook::new(Metric::L2, centroids.len() / dim, dim, centroids.to_vec())
+            .map_err(|error| Fault::Refused(error.to_string()))?;
+        let cancellation = self.cancellation();
+        let table = Table::scattered(self.gpu, Arc::clone(&self.space), book.view().into())?;
+        let lister = Lister::new(self.gpu, self.tile, table, Some(1), &cancellation);
 
-        let mut found = Vec::with_capacity(rows.rows());
-        for part in &self.parts {
-            if self.cancellation().is_cancelled() {
-                break;
+        let mut labels = vec![0; self.rows.rows()];
+        lister.for_queries(&self.queries, self.space.floor(None), &mut |batch: Batch, _| {
+            let lists = batch.lists.par_iter().with_min_len(TASK_LISTS);
+            let decided: Vec<_> = lists.map(|list| self.decide(list, centroids)).collect();
+            for (list, label) in batch.lists.iter().zip(decided) {
+                labels[list.row as usize] = label.ok_or(Fault::Mismatch("an empty list"))?;
             }
-            let lists = self.filter.shortlists(part, &entries)?;
-            let numbers = (found.len()..rows.rows()).into_par_iter();
-            let mut ids: Vec<Option<u32>> = numbers.zip(&lists).map(decide).collect();
 
-            // Rows without a list go to the CPU part by part, which bounds their copy.
-            let unlisted: Vec<usize> =
-                (0..ids.len()).filter(|&at| ids[at].is_none()).map(|at| found.len() + at).collect();
-            for (row, entry) in unlisted.iter().zip(on_cpu(self.level, &book, rows, &unlisted)) {
-                ids[row - found.len()] = entry.map(|entry| entry.row);
+            let unlisted = Vec::from_iter(batch.unlisted.iter().map(|&row| row as usize));
+            for (&row, label) in unlisted.iter().zip(self.on_cpu(&book, &unlisted)) {
+                labels[row] = label;
             }
-            found.extend(ids.into_iter().flatten());
-        }
-        if self.cancellation().is_cancelled() {
+            Ok(())
+        })?;
+        if cancellation.is_cancelled() {
             return Ok(None);
         }
 
-        // The checksums do not cover which centroids the device listed.
-        let sample = Secret::sample(rows.rows());
-        let expected = on_cpu(self.level, &book, rows, &sample).into_iter().flatten().map(|entry| entry.row);
-        if sample.iter().map(|&row| found[row]).eq(expected) {
-            Ok(Some(found))
+        // A list of one centroid is not scored, so only a sample can show that it is the wrong one.
+        let sample = Secret::sample(labels.len());
+        if sample.iter().map(|&row| labels[row]).eq(self.on_cpu(&book, &sample)) {
+            Ok(Some(labels))
         } else {
             Err(Fault::Mismatch("a nearest centroid"))
         }
+    }
+
+    fn decide(&self, list: &List, centroids: &[f32]) -> Option<u32> {
+        if list.partners().len() <= 1 {
+            return list.partners().next();
+        }
+        Some(compiled_for(
+            Some(self.level),
+            #[inline(always)]
+            || nearest(self.rows.row(list.row as usize), centroids, list.partners()),
+        ))
+    }
+
+    /// The nearest centroid of some rows, without the device.
+    fn on_cpu(&self, book: &Codebook, some: &[usize]) -> Vec<u32> {
+        /// Rows that are copied at a time.
+        const BATCH_ROWS: usize = 1 << 14;
+
+        let rows = SearchRows::from(self.rows);
+        let of_batch = |batch: &[usize]| {
+            let values = rows.gather(batch.iter().copied());
+            quantize(self.level, book, rows.view_of(&values), Cancellation::NONE)
+        };
+        some.chunks(BATCH_ROWS).flat_map(of_batch).flatten().map(|entry| entry.row).collect()
     }
 }
 
@@ -143,7 +162,7 @@ impl Points for DevicePoints<'_> {
     }
 
     fn rounds(&self, k: usize) -> Box<dyn Rounds<f32> + '_> {
-        Box::new(DeviceRounds { points: self, means: Means::new(&self.cpu, k) })
+        Box::new(DeviceRounds { points: self, means: Means::new(self.cpu, k) })
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {

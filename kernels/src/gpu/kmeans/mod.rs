@@ -218,7 +218,7 @@ const fn row_bytes(dim: usize) -> usize {
 
 /// Rows of codes, with their squared norms: at most 2^16 · 127².
 fn tile_rows<'a>(rows: usize, dim: usize, row: impl Fn(usize) -> &'a [i8] + Sync) -> TileRows {
-    TileRows::bytes(rows, dim, 1, |index, codes| {
+    TileRows::bytes(rows, dim, |index, codes| {
         codes.copy_from_slice(row(index));
         codes.iter().map(|&code| i32::from(code).pow(2)).sum()
     })

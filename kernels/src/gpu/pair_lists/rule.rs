@@ -16,10 +16,6 @@ pub(in crate::gpu) enum Rule {
     Jaccard(Decimal),
     /// Rounded unit vectors that may reach the left row's threshold.
     Cosine,
-    /// Dense rows whose product may reach the sum of their needs.
-    Dense,
-    /// The same for the magnitude of the product.
-    DenseMagnitude,
 }
 
 impl Rule {
@@ -27,8 +23,6 @@ impl Rule {
         match self {
             Self::Jaccard(_) => &tensor_shaders::all_pairs::SHADER,
             Self::Cosine => &tensor_shaders::sparse_join::SHADER,
-            Self::Dense => &tensor_shaders::dense_join::SHADER,
-            Self::DenseMagnitude => &tensor_shaders::dense_join::BY_MAGNITUDE,
         }
     }
 
@@ -38,7 +32,7 @@ impl Rule {
         let right = &strips[region.right.strip].rows;
         let at_least = match self {
             Self::Jaccard(at_least) => at_least.ten_thousandths().unsigned_abs(),
-            Self::Cosine | Self::Dense | Self::DenseMagnitude => 0,
+            Self::Cosine => 0,
         };
 
         // Tiles and rows of a strip are few.

@@ -28,16 +28,16 @@ pub(in crate::gpu) fn upload(
     // Callers offer the device no work without one.
     let level = host_level().ok_or_else(|| Fault::Refused("the CPU has no vector units".to_owned()))?;
     strips(gpu, rows, TileRows::words_of_bytes(columns), |rows| {
-        let code = |coder: &mut RowCoder<'_>, row, codes: &mut [i8]| {
+        let code = |coder: &mut RowCoder, row, codes: &mut [i8]| {
             let at_least = fill(rows.start + row, coder.load_zeros());
-            (round(coder, at_least, codes), ())
+            round(coder, at_least, codes)
         };
-        TileRows::coded(level, rows.len(), columns, 1, code).0
+        TileRows::coded(level, rows.len(), columns, code)
     })
 }
 
 /// Writes the codes of a vector's direction, and returns the row's value.
-fn round(coder: &mut RowCoder<'_>, at_least: Decimal, codes: &mut [i8]) -> i32 {
+fn round(coder: &mut RowCoder, at_least: Decimal, codes: &mut [i8]) -> i32 {
     let Extent { length, peak } = coder.measure();
     if length == 0.0 {
         codes.fill(0);

@@ -124,50 +124,30 @@ pub(in crate::gpu) const fn multiply(a: [u32; 2], b: [u32; 2]) -> [u32; 2] {
     [a[0].wrapping_mul(b[0]), a[1].wrapping_mul(b[1])]
 }
 
-/// Σ weight · number, for each of the two weights.
-pub(in crate::gpu) fn weighted(numbers: impl Iterator<Item = (u32, [u32; 2])>) -> [u32; 2] {
-    numbers.fold([0u32; 2], |sums, (number, weights)| {
-        std::array::from_fn(|k| sums[k].wrapping_add(weights[k].wrapping_mul(number)))
-    })
-}
-
 impl TileRows {
-    /// Rows of `dim` int8 codes, padded to a multiple of `multiple` tiles. `fill` writes a row, which is zero before, and
-    /// returns its value.
+    /// Rows of `dim` int8 codes. `fill` writes a row, which is zero before, and returns its value.
     pub(in crate::gpu) fn bytes(
         rows: usize,
         dim: usize,
-        multiple: usize,
         fill: impl Fn(usize, &mut [i8]) -> i32 + Sync,
     ) -> Self {
-        let words = Self::words_of_bytes(dim);
         let fill = |(): &mut (), row, words: &mut [u32]| {
             words.fill(0);
-            (fill(row, &mut bytemuck::cast_slice_mut(words)[..dim]), ())
+            fill(row, &mut bytemuck::cast_slice_mut(words)[..dim])
         };
-        Self::pack(rows, words, Element::Byte, multiple, || (), fill).0
+        Self::pack(rows, Self::words_of_bytes(dim), Element::Byte, || (), fill)
     }
 
-    /// The same for rows that are rounded. `code` writes a row with its padding, and returns its value and what else the
-    /// caller needs to know of it.
-    pub(in crate::gpu) fn coded<'a, T: Clone + Default + Send>(
+    /// The same for rows that are rounded. `code` writes a row with its padding, and returns its value.
+    pub(in crate::gpu) fn coded(
         level: Level,
         rows: usize,
         dim: usize,
-        multiple: usize,
-        code: impl Fn(&mut RowCoder<'a>, usize, &mut [i8]) -> (i32, T) + Sync,
-    ) -> (Self, Vec<T>) {
-        let fill = |coder: &mut RowCoder<'a>, row, words: &mut [u32]| {
-            code(coder, row, bytemuck::cast_slice_mut(words))
-        };
-        Self::pack(
-            rows,
-            Self::words_of_bytes(dim),
-            Element::Byte,
-            multiple,
-            || RowCoder::new(level, dim),
-            fill,
-        )
+        code: impl Fn(&mut RowCoder, usize, &mut [i8]) -> i32 + Sync,
+    ) -> Self {
+        let fill =
+            |coder: &mut RowCoder, row, words: &mut [u32]| code(coder, row, bytemuck::cast_slice_mut(words));
+        Self::pack(rows, Self::words_of_bytes(dim), Element::Byte, || RowCoder::new(level, dim), fill)
     }
 
     /// Rows of `dim` bits. The value of a row is how many are set: `fill` gives their positions, below `dim`.
@@ -184,46 +164,42 @@ impl TileRows {
                 words[position as usize / WORD_BITS] |= 1 << (position % 32);
             }
             // At most `dim`, which the callers keep to 2^16.
-            ((positions.len() as u32).cast_signed(), ())
+            (positions.len() as u32).cast_signed()
         };
-        Self::pack(rows, words, Element::Bit, 1, || (), row_words).0
+        Self::pack(rows, words, Element::Bit, || (), row_words)
     }
 
     /// Lays out rows of `words` words, a tile to a task. `fill` writes one row, with the help of the task's `scratch`.
-    fn pack<S, T: Clone + Default + Send>(
+    fn pack<S>(
         rows: usize,
         words: usize,
         element: Element,
-        multiple: usize,
         scratch: impl Fn() -> S + Sync,
-        fill: impl Fn(&mut S, usize, &mut [u32]) -> (i32, T) + Sync,
-    ) -> (Self, Vec<T>) {
+        fill: impl Fn(&mut S, usize, &mut [u32]) -> i32 + Sync,
+    ) -> Self {
         Phase::Coding.run(|| {
-            let padded = rows.next_multiple_of(multiple * SIDE);
+            let padded = rows.next_multiple_of(SIDE);
             let secret = Secret::new();
             let mut fours = vec![[0; FOUR]; padded / FOUR * words];
-            let mut known = vec![T::default(); rows];
             let mut infos: Vec<_> =
                 (0..padded).map(|row| Row { value: 0, weights: secret.weights(row) }).collect();
 
-            let tiles = fours.par_chunks_mut(SIDE / FOUR * words).zip(infos.par_chunks_mut(SIDE));
-            tiles.zip(known.par_chunks_mut(SIDE)).enumerate().for_each_init(
+            let tiles = fours.par_chunks_mut(SIDE / FOUR * words).zip(infos[..rows].par_chunks_mut(SIDE));
+            tiles.enumerate().for_each_init(
                 || (scratch(), vec![0; FOUR * words]),
-                |(scratch, by_row), (tile, ((fours, infos), known))| {
-                    for (four, known) in known.chunks_mut(FOUR).enumerate() {
+                |(scratch, by_row), (tile, (fours, infos))| {
+                    for (four, infos) in infos.chunks_mut(FOUR).enumerate() {
                         // Rows that pad the last group of four are zero.
-                        by_row[known.len() * words..].fill(0);
-                        let slots = (four * FOUR..).zip(known);
-                        for ((slot, known), out) in slots.zip(by_row.chunks_exact_mut(words)) {
-                            let (value, extra) = fill(scratch, tile * SIDE + slot, out);
-                            infos[slot].value = value;
-                            *known = extra;
+                        by_row[infos.len() * words..].fill(0);
+                        let numbered = (tile * SIDE + four * FOUR..).zip(infos);
+                        for ((row, info), out) in numbered.zip(by_row.chunks_exact_mut(words)) {
+                            info.value = fill(scratch, row, out);
                         }
                         element.interleave(by_row, fours, four);
                     }
                 },
             );
-            (Self { words, rows, element, fours, infos }, known)
+            Self { words, rows, element, fours, infos }
         })
     }
 
@@ -301,7 +277,7 @@ mod tests {
 
     #[test]
     fn words_of_four_rows_lie_side_by_side() {
-        let rows = TileRows::bytes(5, 5, 1, |row, bytes| {
+        let rows = TileRows::bytes(5, 5, |row, bytes| {
             bytes.fill(row as i8 + 1);
             7
         });
@@ -319,8 +295,8 @@ mod tests {
             bytes.iter_mut().enumerate().for_each(|(at, out)| *out = byte(row, at));
             0
         };
-        let left = TileRows::bytes(70, 9, 1, fill);
-        let right = TileRows::bytes(3, 9, 4, fill);
+        let left = TileRows::bytes(70, 9, fill);
+        let right = TileRows::bytes(3, 9, fill);
         let mut expected = [0u32; 2];
         for (i, row) in left.infos[..70].iter().enumerate() {
             for (j, other) in right.infos[..3].iter().enumerate() {

@@ -45,10 +45,9 @@ pub struct Corpus<'a> {
     rows: SearchRows<'a>,
     pub(crate) cache: Cache,
     batcher: SearchBatcher,
+    /// One for each metric.
     #[cfg(feature = "gpu")]
-    plain: Residence,
-    #[cfg(feature = "gpu")]
-    normalised: Residence,
+    residences: [Residence; 3],
 }
 
 impl<'a> Corpus<'a> {
@@ -83,9 +82,7 @@ impl<'a> Corpus<'a> {
             cache,
             batcher: SearchBatcher::new(),
             #[cfg(feature = "gpu")]
-            plain: Residence::new(),
-            #[cfg(feature = "gpu")]
-            normalised: Residence::new(),
+            residences: [const { Residence::new() }; 3],
         }
     }
 
@@ -115,9 +112,9 @@ impl<'a> Corpus<'a> {
         &self.batcher
     }
 
-    /// The device copy of the rows, normalised or plain, cached from the first search there on.
+    /// The device copy of the rows for a metric, cached from the first search there on.
     #[cfg(feature = "gpu")]
-    pub(crate) const fn residence(&self, is_normalised: bool) -> &Residence {
-        if is_normalised { &self.normalised } else { &self.plain }
+    pub(crate) const fn residence(&self, metric: Metric) -> &Residence {
+        &self.residences[metric as usize]
     }
 }

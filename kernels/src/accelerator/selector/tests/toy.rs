@@ -205,7 +205,7 @@ impl Accelerator for Toy {
         if self.is_there { Ok(Opened { adapter, driver, kernels, link }) } else { Err(Fallback::Absent) }
     }
 
-    fn products_per_second(&self) -> Option<f64> {
+    fn products_per_second(&self, _: crate::run::Class) -> Option<f64> {
         self.stated_rate
     }
 
