@@ -13,7 +13,7 @@ pub const NAME: &str = "gpu";
 // The flag that limits a GPU's memory. No doc comment: clap would take it for the command's.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct MemoryOption {
-    /// GPU memory to use at most, in MiB [default: 2048].
+    /// GPU memory to use at most, in MiB [default: half of the card's].
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..=1 << 20))]
     pub(crate) gpu_memory_mib: Option<u32>,
 }

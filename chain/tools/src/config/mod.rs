@@ -124,8 +124,10 @@ impl Config {
             },
             gpu_memory_bytes: match raw.gpu_memory_mib {
                 // Opening a device takes a few MiB.
-                mib @ 16..=1_048_576 => mib << 20,
-                other => return Err(loaded.invalid("gpu_memory_mib", &other.to_string(), "16 to 1048576")),
+                mib @ (0 | 16..=1_048_576) => mib << 20,
+                other => {
+                    return Err(loaded.invalid("gpu_memory_mib", &other.to_string(), "0, or 16 to 1048576"));
+                }
             },
             threads: match raw.threads {
                 count @ 0..=MAX_THREADS => Threads::from_count(count),

@@ -64,7 +64,7 @@ impl Default for Raw {
             endpoint: String::new(),
             device: "auto".into(),
             on_fallback: "warn".into(),
-            gpu_memory_mib: 2_048,
+            gpu_memory_mib: 0,
             threads: 0,
             output: "table".into(),
             log_format: "text".into(),
