@@ -43,7 +43,7 @@ impl Engine {
         let cpu = Kernels::at_level(level, Threads::from_count(threads))?;
         let kernels = match device {
             "gpu" => with_gpu(py, cpu, gpu, &warnings)?,
-            "auto" => with_gpu_where_faster(cpu, &warnings),
+            "auto" => with_gpu_where_faster(cpu, &warnings)?,
             _ => cpu,
         };
         warnings.issue(py)?;

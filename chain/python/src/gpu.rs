@@ -46,7 +46,7 @@ impl DeviceWarnings {
     }
 }
 
-/// A line for each adapter, or one that says why there is none. It loads the drivers.
+/// A line for each adapter, and one that says what to do if none is a real GPU. It loads the drivers.
 #[pyfunction]
 pub(crate) fn adapters() -> Vec<String> {
     backend::adapters()
@@ -57,12 +57,17 @@ mod backend {
     use std::sync::{Arc, Once};
 
     use pyo3::Python;
-    use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, Gpu, LazyGpu, Options};
+    use tensor_kernels::gpu::{
+        ALLOW_SOFTWARE_ENV, AdapterKind, Gpu, LazyGpu, Options, are_drivers_inherited, driver_advice,
+    };
     use tensor_kernels::internal::on_slow_accelerator;
     use tensor_kernels::{Kernels, Selector};
 
     use super::DeviceWarnings;
     use crate::error::{Error, Result};
+
+    /// The variable of the setting `gpu_memory_mib`, which the commands read too.
+    const MEMORY_ENV: &str = "TENSORCHAIN_GPU_MEMORY_MIB";
 
     /// Each number of threads opens the device again.
     static SOFTWARE_WARNING: Once = Once::new();
@@ -75,7 +80,16 @@ mod backend {
         warnings: &DeviceWarnings,
     ) -> Result<Kernels> {
         let number = adapter.unwrap_or(0);
-        let gpu = py.detach(|| Gpu::open_or_disable(number, options(warnings))).map_err(|error| {
+        if are_drivers_inherited() {
+            warnings.receiver()(&format!(
+                "device gpu:{number}: the CPU computes instead, because this process was forked after its parent had \
+                 loaded the GPU's driver, and an inherited driver can hang; use the start method 'spawn'"
+            ));
+            return Ok(cpu);
+        }
+
+        let options = options(warnings)?;
+        let gpu = py.detach(|| Gpu::open_or_disable(number, options)).map_err(|error| {
             Error::runtime(format!("device gpu:{number}: {error}; device=\"auto\" works without a GPU"))
         })?;
 
@@ -87,20 +101,34 @@ mod backend {
     }
 
     /// Loads no driver until there is enough work to repay that.
-    pub(crate) fn with_gpu_where_faster(cpu: Kernels, warnings: &DeviceWarnings) -> Kernels {
-        let gpu = LazyGpu::new(options(warnings), allows_software()).on_failed_self_test(warnings.receiver());
-        cpu.with_accelerator(Arc::new(gpu)).with_selector(Selector::new(std::env::consts::ARCH, None))
+    pub(crate) fn with_gpu_where_faster(cpu: Kernels, warnings: &DeviceWarnings) -> Result<Kernels> {
+        let gpu =
+            LazyGpu::new(options(warnings)?, allows_software()).on_failed_self_test(warnings.receiver());
+        Ok(cpu.with_accelerator(Arc::new(gpu)).with_selector(Selector::new(std::env::consts::ARCH, None)))
     }
 
     pub(super) fn adapters() -> Vec<String> {
-        match tensor_kernels::gpu::adapters() {
-            Ok(adapters) => adapters.iter().map(ToString::to_string).collect(),
-            Err(error) => vec![format!("none: {error}")],
+        let adapters = match tensor_kernels::gpu::adapters() {
+            Ok(adapters) => adapters,
+            Err(error) => return vec![format!("GPU adapter: none: {error}")],
+        };
+        let mut lines = Vec::from_iter(adapters.iter().map(|adapter| format!("GPU adapter: {adapter}")));
+        if adapters.iter().all(|adapter| adapter.kind == AdapterKind::Software) {
+            lines.push(format!("No real GPU was found: {}", driver_advice()));
         }
+        lines
     }
 
-    fn options(warnings: &DeviceWarnings) -> Options {
-        Options { on_fault: Some(Arc::new(warnings.receiver())), ..Options::default() }
+    fn options(warnings: &DeviceWarnings) -> Result<Options> {
+        let text = std::env::var_os(MEMORY_ENV).filter(|text| !text.is_empty()).unwrap_or_else(|| "0".into());
+        let Some(mib @ (0 | 16..=1_048_576)) = text.to_str().and_then(|text| text.parse::<u64>().ok()) else {
+            return Err(Error::value(format!("{MEMORY_ENV}: got {text:?}, expected 0, or 16 to 1048576")));
+        };
+        Ok(Options {
+            memory_bytes: mib << 20,
+            on_fault: Some(Arc::new(warnings.receiver())),
+            ..Options::default()
+        })
     }
 
     fn allows_software() -> bool {
@@ -129,8 +157,8 @@ mod backend {
         )))
     }
 
-    pub(crate) const fn with_gpu_where_faster(cpu: Kernels, _: &DeviceWarnings) -> Kernels {
-        cpu
+    pub(crate) const fn with_gpu_where_faster(cpu: Kernels, _: &DeviceWarnings) -> Result<Kernels> {
+        Ok(cpu)
     }
 
     pub(super) const fn adapters() -> Vec<String> {

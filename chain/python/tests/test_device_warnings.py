@@ -76,7 +76,8 @@ def test_show_config_loads_no_driver_and_says_why_there_is_no_adapter():
         tc.show_config()
         assert "vulkan" not in open("/proc/self/maps").read()
     """
-    assert "GPU adapter: gpu:0" in python(program)
+    printed = python(program)
+    assert "GPU adapter: gpu:0" in printed and "No real GPU was found: " in printed
     assert "GPU adapter: none: no adapter" in python(program, VK_DRIVER_FILES="/nonexistent")
 
 

@@ -17,7 +17,7 @@ PRELUDE = """
 import gc, os, signal, warnings
 import numpy as np, tensorchain as tc
 rows = np.random.default_rng(1).standard_normal((900, 24), np.float32)
-expected = tc.search(rows, rows, k=3)
+expected = tc.search(rows, rows, k=3, device="cpu")
 
 def work_until_auto_has_decided():
     while True:
@@ -110,3 +110,32 @@ def test_a_forked_child_leaves_the_device_to_its_parent():
         print(tc.last_run().backend)
     """
     assert run(program, TENSORCHAIN_ALLOW_SOFTWARE_GPU="1") == "no GPU is available\ngpu\n"
+
+
+@linux
+def test_a_short_call_without_options_leaves_the_gpu_to_forked_workers():
+    program = """
+        tc.search(rows[:9], rows[:9])
+        print(tc.last_run().fallback is not None, flush=True)
+        if os.fork() == 0:
+            signal.alarm(120)
+            np.testing.assert_array_equal(tc.search(rows, rows, k=3, device="gpu:0"), expected)
+            print(tc.last_run().backend, flush=True)
+            os._exit(0)
+        assert os.wait()[1] == 0
+    """
+    assert run(program) == "True\ngpu\n"
+
+
+def test_the_environment_limits_the_memory():
+    program = """
+        index = tc.Index(512)
+        index.add(np.tile(rows[:, :16], (10, 32)))
+        try:
+            index.search(np.ones(512), device="gpu:0")
+            print(tc.last_run().backend)
+        except ValueError as error:
+            print(error)
+    """
+    printed = [run(program, TENSORCHAIN_GPU_MEMORY_MIB=mib) for mib in ("64", "16", "1GB")]
+    assert printed == ["gpu\n", "simd\n", 'TENSORCHAIN_GPU_MEMORY_MIB: got "1GB", expected 0, or 16 to 1048576\n']

@@ -37,7 +37,7 @@ def conflicts(
     opposite: float = -0.95,
     structural: float | None = None,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> Conflicts:
     """Classifies all pairs of rows by the rules that the ledger applies to concurrent changes.
@@ -77,7 +77,7 @@ def conflict_matrix(
     opposite: float = -0.95,
     structural: float | None = None,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> NDArray[np.uint8]:
     """One byte for each pair of rows: the rule that decides it, or 0 if it is orthogonal.

@@ -7,7 +7,6 @@ import os
 import subprocess
 import sys
 import threading
-import warnings
 from typing import NamedTuple
 
 import numpy as np
@@ -17,8 +16,6 @@ from ._inputs import integer
 from ._progress import Report
 from ._threads import MAX_THREADS, default_threads
 
-# This process, and those that it was forked from, if they may have loaded a GPU driver.
-_gpu_users: set[int] = set()
 # By process and device, so that a forked child never waits for a lock that was held at the fork.
 _opening: dict[tuple[int, str], threading.RLock] = {}
 
@@ -27,8 +24,8 @@ _LIST_ADAPTERS = """
 import sys
 sys.path[:] = sys.argv[1:]
 from tensorchain import _native
-for adapter in _native.adapters():
-    print(adapter)
+for line in _native.adapters():
+    print(line)
 """
 
 
@@ -62,19 +59,7 @@ def _open(process: int, threads: int, device: str) -> _native.Engine:
     parsed = _native.parse_device(device)
     if parsed is None:
         raise ValueError(f"device: got {device!r}, expected 'cpu', 'simd', 'auto', 'scalar', 'gpu' or 'gpu:N'")
-    kind, number = parsed
-    if kind == "gpu" and _gpu_users - {process}:
-        warnings.warn(
-            f"device {device}: the CPU computes instead, because this process was forked after its parent had asked "
-            "for a GPU, and an inherited driver can hang; use the start method 'spawn'",
-            RuntimeWarning,
-            stacklevel=5,
-        )
-        kind = "cpu"
-    opened = _native.Engine(threads, kind, number)
-    if kind in ("gpu", "auto"):
-        _gpu_users.add(process)
-    return opened
+    return _native.Engine(threads, *parsed)
 
 
 class RunInfo(NamedTuple):
@@ -117,19 +102,19 @@ def show_config() -> None:
     print(f"instruction set: {isa} (available: {', '.join(available)})")
     print(f"threads: {threads}" if source is None else f"threads: {threads} (set by {source})")
     print(f"GPU backend: {'included' if gpu else 'not in this build'}")
-    for adapter in _adapters() if gpu else ():
-        print(f"GPU adapter: {adapter}")
+    for line in _adapters() if gpu else ():
+        print(line)
 
 
 def _adapters() -> list[str]:
     """Asks another process: one that has loaded the drivers cannot give a GPU to the workers that it forks."""
     if not sys.executable or getattr(sys, "frozen", False):
-        return ["unknown: there is no interpreter to list them"]
+        return ["GPU adapter: unknown: there is no interpreter to list them"]
     command = [sys.executable, "-X", "utf8", "-c", _LIST_ADAPTERS, *map(str, sys.path)]
     try:
         listed = subprocess.run(command, capture_output=True, check=True, timeout=60)
     except subprocess.CalledProcessError as error:
-        return [f"unknown: listing them failed with status {error.returncode}"]
+        return [f"GPU adapter: unknown: listing them failed with status {error.returncode}"]
     except (OSError, subprocess.TimeoutExpired) as error:
-        return [f"unknown: listing them failed with {type(error).__name__}"]
+        return [f"GPU adapter: unknown: listing them failed with {type(error).__name__}"]
     return listed.stdout.decode(errors="replace").splitlines()

@@ -53,7 +53,7 @@ def groups(
     recall: float | None = None,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> Groups:
     """Divides texts or vectors into groups of similar ones, as the command ``pairs --groups`` does.

@@ -137,7 +137,7 @@ class Index:
         self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
 
     def prepare(
-        self, metric: str = "cosine", *, threads: int | None = None, device: str = "cpu", progress: Progress = False
+        self, metric: str = "cosine", *, threads: int | None = None, device: str = "auto", progress: Progress = False
     ) -> None:
         """Makes later searches by `metric` faster, and changes none of their results.
 
@@ -159,7 +159,7 @@ class Index:
         refresh_every: int | None = None,
         fast_build: bool = False,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
         progress: Progress = False,
     ) -> None:
         """Builds k-means lists or a graph for ``search(..., recall=...)``, and measures their recall.
@@ -314,7 +314,7 @@ class Index:
         filter: IdFilter | None = None,
         recall: None = None,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
         progress: Progress = False,
     ) -> Neighbors: ...
 
@@ -330,7 +330,7 @@ class Index:
         filter: IdFilter | None = None,
         recall: float,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
         progress: Progress = False,
     ) -> ApproximateNeighbors: ...
 
@@ -345,7 +345,7 @@ class Index:
         filter: IdFilter | None = None,
         recall: float | None = None,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
         progress: Progress = False,
     ) -> Neighbors:
         """As `tensorchain.search`, with ties by the lower id.
@@ -387,7 +387,7 @@ class Index:
         exclude: Ids | None = None,
         filter: IdFilter | None = None,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
         progress: Progress = False,
     ) -> Lists:
         """As `tensorchain.range_search`."""

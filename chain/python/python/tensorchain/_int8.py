@@ -10,7 +10,7 @@ from ._engine import engine
 from ._inputs import INT8_MODES, Int8Rows, Matrix, as_dense, choice, codes_and_scales
 
 
-def quantize_int8(X: Matrix, mode: str = "symmetric", *, threads: int | None = None, device: str = "cpu") -> Int8Rows:
+def quantize_int8(X: Matrix, mode: str = "symmetric", *, threads: int | None = None, device: str = "auto") -> Int8Rows:
     """Rounds dense rows to one byte for each value. The error is at most half a scale, plus float32 rounding.
 
     In the mode ``symmetric`` a value is ``code * scale``. In ``minmax`` it is ``offset + (code + 128) * scale``.
@@ -28,7 +28,7 @@ def quantize_int8(X: Matrix, mode: str = "symmetric", *, threads: int | None = N
     return Int8Rows(codes, scales, offsets, mode)
 
 
-def dequantize_int8(quantized: Int8Rows, *, threads: int | None = None, device: str = "cpu") -> NDArray[np.float32]:
+def dequantize_int8(quantized: Int8Rows, *, threads: int | None = None, device: str = "auto") -> NDArray[np.float32]:
     """The rows that the result of `quantize_int8` stands for.
 
     >>> import tensorchain as tc

@@ -65,7 +65,7 @@ def kmeans(
     exact_labels: bool = True,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> KMeansResult:
     """Clusters rows by k-means. One seed gives the same result on every machine.

@@ -166,7 +166,7 @@ def dedupe(
     recall: float | None = None,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> Deduplicated:
     """Drops each row that is within `threshold` of an earlier row that is kept.

@@ -29,7 +29,7 @@ def pairs(
     recall: float | None = None,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> csr_array:
     """Every pair of rows whose score is at least `threshold`, or whose distance is at most that. Needs SciPy.
@@ -80,7 +80,7 @@ def distances(
     packed: bool = False,
     dtype: DTypeLike = np.float64,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> NDArray[Any]:
     """The score that `search` gives each row of `X` with each row of `Y`, or of `X` again.

@@ -52,7 +52,7 @@ def search(
     recall: None = None,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> Neighbors: ...
 
@@ -68,7 +68,7 @@ def search(
     recall: float,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> ApproximateNeighbors: ...
 
@@ -83,7 +83,7 @@ def search(
     recall: float | None = None,
     seed: int = 0,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> Neighbors:
     """The `k` nearest rows of `corpus` for each query. They are exact unless you pass `recall`.
@@ -103,8 +103,8 @@ def search(
         seed: Seeds the random choices of `recall`. One seed gives the same result on every machine.
         threads: By default all cores, unless ``TENSORCHAIN_THREADS``, threadpoolctl or ``OMP_NUM_THREADS`` sets a
             number. Results never depend on it.
-        device: ``cpu`` or ``simd``, ``scalar`` (the reference code), ``gpu``, ``gpu:N``, or ``auto`` for a GPU where
-            one is measured to be faster. Results never depend on it.
+        device: ``auto`` uses a GPU where one is measured to be faster. The others are ``cpu`` or ``simd``, ``scalar``
+            (the reference code), ``gpu`` and ``gpu:N``. Results never depend on it.
         progress: True shows a bar on stderr. A function gets the fraction that is done, on the caller's thread: it
             never decreases, and ends with 1.0. An exception in the function cancels the call.
 
@@ -155,7 +155,7 @@ def range_search(
     *,
     packed: bool = False,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> Lists:
     """For each query, every row whose score is at least `threshold`, or whose distance is at most that.
@@ -188,7 +188,7 @@ def top_n(
     metric: str = "cosine",
     packed: bool = False,
     threads: int | None = None,
-    device: str = "cpu",
+    device: str = "auto",
     progress: Progress = False,
 ) -> csr_array:
     """For each row of `A`, its `n` nearest rows of `B` that meet `threshold`, as a sparse array. Needs SciPy.

@@ -22,7 +22,7 @@ def pairs(
     threshold: float,
     metric: str = "cosine",
     threads: int | None = 1,
-    device: str = "cpu",
+    device: str = "auto",
     scheduler: Any = None,
     progress: Progress = False,
 ) -> csr_array:

@@ -28,7 +28,7 @@ def search(
     metric: str = "cosine",
     *,
     threads: int | None = 1,
-    device: str = "cpu",
+    device: str = "auto",
     scheduler: Any = None,
     progress: Progress = False,
 ) -> _search.Neighbors:

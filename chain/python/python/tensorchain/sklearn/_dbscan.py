@@ -63,7 +63,7 @@ class DBSCAN(ClusterMixin, BaseEstimator):
         recall: float | None = None,
         seed: int = 0,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
     ) -> None:
         self.eps = eps
         self.min_samples = min_samples

@@ -80,7 +80,7 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
         full_round: bool = True,
         exact_labels: bool = True,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
         verbose: int = 0,
         copy_x: bool = True,
         algorithm: str = "lloyd",

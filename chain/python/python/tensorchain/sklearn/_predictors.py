@@ -36,7 +36,7 @@ class _Predictor(KNeighborsQueries):
         recall: float | None = None,
         seed: int = 0,
         threads: int | None = None,
-        device: str = "cpu",
+        device: str = "auto",
     ) -> None:
         self.n_neighbors = n_neighbors
         self.weights = weights
