@@ -14,7 +14,6 @@
 pub mod all_pairs;
 pub mod conflict_matrix;
 pub mod int8;
-pub mod kmeans;
 pub mod kmeans_seeding;
 pub mod lists;
 pub mod pair_sums;
@@ -75,7 +74,6 @@ pub const MAX_SHARED_BYTES: u32 = 16 << 10;
 /// Every shader.
 pub const SHADERS: &[&Shader] = &[
     &conflict_matrix::SHADER,
-    &kmeans::SHADER,
     &kmeans_seeding::SHADER,
     &all_pairs::SHADER,
     &int8::SHADER,

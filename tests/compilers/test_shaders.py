@@ -25,7 +25,7 @@ RDNA = ["navi21", "gfx1100"]
 FAMILIES = [*RDNA, "vega10", "polaris10"]
 MOST_INSTRUCTIONS_PER_PRODUCT = 1.1
 # The entry points whose main loop is that of tile.wgsl on bytes.
-TILED = re.compile(r".*\.assign\.spv|.*_join\.pairs\.spv")
+TILED = re.compile(r".*_join\.pairs\.spv")
 
 COMPILE = """async code => {
     window.device ??= await (await navigator.gpu.requestAdapter()).requestDevice();

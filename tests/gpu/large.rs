@@ -1,12 +1,11 @@
-//! Rows that no single buffer and no single dimension of workgroups has room for, and rows of the greatest dimension.
+//! Rows that no single buffer has room for, and rows of the greatest dimension.
 
-use tensor_kernels::{ByteView, Codebook, KMeansCodesOptions, Kernels, Metric, SearchOptions, Wanted};
+use tensor_kernels::{ByteView, Codebook, Kernels, Metric, SearchOptions, Wanted};
 
 use crate::rows::view;
 use crate::{by_gpu, kernels, shared};
 
-/// More tiles of 64 rows than a dispatch has workgroups in one dimension; padded to 64 bytes a row they are 256 MiB, two
-/// buffers of the least size that adapters allow.
+/// Padded to 32 bytes a row, these are more than the 128 MiB that every adapter allows for a buffer.
 const ROWS: usize = 65_536 * 64 + 1;
 
 /// Rows of one byte, in stretches that are far from each other.
@@ -29,16 +28,6 @@ fn rows_in_several_buffers_are_searched() {
     assert_eq!(found[0].iter().map(|near| near.row as usize).collect::<Vec<_>>(), [17, ROWS - 1]);
     let oracle = Kernels::scalar().unwrap().search(corpus, query, Metric::Dot, Wanted::Top(2));
     assert_eq!(found, oracle.unwrap().value);
-}
-
-#[test]
-#[ignore = "takes minutes on a software adapter; run it with .ci/full gpu"]
-fn rows_in_several_buffers_are_clustered() {
-    let Some(gpu) = shared() else { return };
-    let codes = rows();
-    let options = KMeansCodesOptions { k: 3, max_iterations: 1, seed: 1, exponent: 0, epoch: 0 };
-    let train = |kernels: &Kernels| kernels.kmeans_codes(&codes, 1, &options).unwrap();
-    assert_eq!(by_gpu(train(&kernels(gpu))), train(&Kernels::scalar().unwrap()).value);
 }
 
 #[test]

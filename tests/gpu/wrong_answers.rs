@@ -129,7 +129,7 @@ fn dense_joins() {
 const ROUND: usize = 16 * 8;
 
 fn of_assignments(readings: &mut Vec<Vec<u32>>, spoil: Spoil) {
-    if readings.len() == 2 && readings[1].len() == 200 {
+    if readings.len() == 4 {
         spoil(readings);
     }
 }
@@ -154,19 +154,8 @@ fn clusters() {
     let options = KMeansCodesOptions { k: 9, max_iterations: 3, seed: 1, exponent: 0, epoch: 0 };
     check(
         &[
-            // Assignments: two checksums, then the nearest centroids. They are the readings of 200 words.
-            |readings| of_assignments(readings, |readings| readings[0][0] ^= 1),
-            |readings| of_assignments(readings, |readings| readings[0][1] ^= 1 << 31),
-            |readings| of_assignments(readings, |readings| readings[1][77] = 9),
-            // Every other row, which a sample notices: all but one time in 65,536.
-            |readings| {
-                of_assignments(readings, |readings| {
-                    readings[1].iter_mut().step_by(2).for_each(|id| *id = (*id + 1) % 9);
-                })
-            },
-            |readings| of_assignments(readings, |readings| readings[1].truncate(199)),
-            |readings| of_assignments(readings, |readings| readings.truncate(1)),
-            |readings| of_assignments(readings, Vec::clear),
+            |readings| of_assignments(readings, |readings| readings[CANDIDATES][0] ^= 1),
+            |readings| of_assignments(readings, |readings| replace_candidates(readings, |id| (id + 1) % 9)),
             // Rounds of seeding: how many are over, then eight words for each of sixteen trials.
             |readings| of_rounds(readings, |readings| readings[0][0] -= 1),
             |readings| of_rounds(readings, |readings| readings[0].clear()),

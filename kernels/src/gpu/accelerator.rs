@@ -4,7 +4,9 @@ use super::accepts::accepts;
 use super::checks::first_use;
 use super::device::Gpu;
 use super::device::adapters::Adapter;
+use super::device::fault::Fault;
 use super::device::link;
+use super::device::passed::Tile;
 use super::host_costs::host_costs;
 use super::level::host_level;
 use super::{
@@ -23,6 +25,14 @@ use crate::types::{
     DenseView, Int8Mode, Int8Rows, Metric, Neighbor, Pairs, SearchRows, SearchSpec, Similarity, Threshold,
     Thresholds,
 };
+
+impl Gpu {
+    /// Runs an operation that needs lists of candidates, with the host's level and the device's tile.
+    fn with_lists<T>(&self, compute: impl FnOnce((Level, Tile)) -> Result<T, Fault>) -> Result<T, Fallback> {
+        let level = level()?;
+        self.guarded(|gpu| compute((level, first_use::tile(gpu, level)?)))
+    }
+}
 
 impl Accelerator for Gpu {
     fn name(&self) -> String {
@@ -77,10 +87,7 @@ impl Accelerator for Gpu {
         cancellation: &Cancellation,
     ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
         search::check_shape(self.options().least_pairs, corpus, queries, spec.goal)?;
-        let level = level()?;
-        self.guarded(|gpu| {
-            search::search(gpu, (level, first_use::tile(gpu, level)?), corpus, queries, spec, cancellation)
-        })
+        self.with_lists(|sides| search::search(self, sides, corpus, queries, spec, cancellation))
     }
 
     fn kmeans_codes(
@@ -92,10 +99,9 @@ impl Accelerator for Gpu {
         // Invalid input is for the CPU to report.
         let points = CodePoints::new(codes, dim, options).map_err(|_| Fallback::NoVersion)?;
         kmeans::check_shape(self.options().least_pairs, points.rows(), options.k)?;
-        let level = level()?;
-        self.guarded(|gpu| {
-            gpu.first_use().kmeans.pass(|| first_use::kmeans_codes(gpu, level))?;
-            kmeans::kmeans_codes(gpu, level, points, dim, options)
+        self.with_lists(|sides| {
+            self.first_use().kmeans.pass(|| first_use::kmeans_codes(self, sides))?;
+            kmeans::kmeans_codes(self, sides, points, dim, options)
         })
     }
 
@@ -111,16 +117,8 @@ impl Accelerator for Gpu {
             options.k.min(rows.rows()),
             rows.dim(),
         )?;
-        let level = level()?;
-        let trained = self.guarded(|gpu| {
-            kmeans::dense::kmeans(
-                gpu,
-                (level, first_use::tile(gpu, level)?),
-                rows,
-                options,
-                cancellation.clone(),
-            )
-        })?;
+        let trained =
+            self.with_lists(|sides| kmeans::dense::kmeans(self, sides, rows, options, cancellation.clone()))?;
         // Invalid input is for the CPU to report.
         trained.map_err(|_| Fallback::NoVersion)
     }
@@ -132,10 +130,7 @@ impl Accelerator for Gpu {
         cancellation: &Cancellation,
     ) -> Result<Vec<Option<Neighbor>>, Fallback> {
         self.accepts(&Request::Quantize(book, rows))?;
-        let level = level()?;
-        self.guarded(|gpu| {
-            quantize::quantize(gpu, (level, first_use::tile(gpu, level)?), book, rows, cancellation)
-        })
+        self.with_lists(|sides| quantize::quantize(self, sides, book, rows, cancellation))
     }
 
     fn quantize_deltas(
@@ -145,10 +140,7 @@ impl Accelerator for Gpu {
         metric: Metric,
     ) -> Result<Vec<Option<Neighbor>>, Fallback> {
         self.accepts(&Request::QuantizeDeltas(book, deltas))?;
-        let level = level()?;
-        self.guarded(|gpu| {
-            quantize::quantize_deltas(gpu, (level, first_use::tile(gpu, level)?), book, deltas, metric)
-        })
+        self.with_lists(|sides| quantize::quantize_deltas(self, sides, book, deltas, metric))
     }
 
     fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
@@ -184,9 +176,7 @@ impl Accelerator for Gpu {
         cancellation: &'a Cancellation,
     ) -> Result<JoinChunks<'a>, Fallback> {
         self.accepts(&Request::DenseJoin(pairs))?;
-        let level = level()?;
-        let mut join = self.guarded(|gpu| {
-            let sides = (level, first_use::tile(gpu, level)?);
+        let mut join = self.with_lists(|sides| {
             dense_join::DeviceDenseJoin::new(
                 self,
                 sides,

@@ -1,7 +1,7 @@
 //! Kernels on a graphics processor, through wgpu.
 //!
 //! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
-//! every backend uses. The exception is k-means on codes, whose initial centroids and assignments are used after
+//! every backend uses. The exception is k-means on codes, whose initial centroids are used after
 //! checksums and a sample of 16 rows. Three checks guard against missing candidates: known-answer tests
 //! on opening or first use, checksums or bounds in every run, and counts of the work done and
 //! written. The CPU also computes every int8 code and the code of every
@@ -47,9 +47,9 @@
 //! |---|---|---|---|
 //! | `conflict_matrix`, `cosine_classes` | `coded_rows`, `resident_rows` | `candidates`, `pair_blocks` | `checksum` |
 //! | `conflict_matrix`, verified | the same | `verified` | `verifier` |
-//! | `search`, `dense_join`, `quantize`, `kmeans::dense` | `lists::space` | `lists` | `lists::batch`, a `secret` sample |
+//! | `search`, `dense_join`, `quantize`, `kmeans::assign` | `lists::space` | `lists` | `lists::batch`, a `secret` sample |
 //! | `sparse_join`, `check_regions` | `tile_rows`, `unit_rows` | `pair_lists` | `tile_rows` |
-//! | `kmeans` on codes | `tile_rows` | none | `tile_rows`, a `secret` sample |
+//! | `kmeans::seeding` | `tile_rows` | none | `tile_rows`, a `secret` sample |
 //! | `int8` | none | none | every code is recomputed |
 //!
 //! The machinery that all operations share is in `device`, the layouts and their checksums are in `rows`, and the

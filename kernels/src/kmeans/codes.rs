@@ -81,6 +81,11 @@ impl<'a> CodePoints<'a> {
         self.dim
     }
 
+    #[cfg(feature = "gpu")]
+    pub(crate) fn view(&self) -> crate::types::ByteView<'a> {
+        crate::types::ByteView::from_checked(self.codes, self.rows(), self.dim)
+    }
+
     pub(crate) fn row(&self, row: usize) -> &[i8] {
         &self.codes[row * self.dim..(row + 1) * self.dim]
     }

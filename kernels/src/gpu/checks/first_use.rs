@@ -94,7 +94,7 @@ fn pairs_by_magnitude_agree(gpu: &Gpu, sides: (Level, Tile), rows: DenseView<'_>
 }
 
 /// Clusters codes.
-pub(in crate::gpu) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
+pub(in crate::gpu) fn kmeans_codes(gpu: &Gpu, sides: (Level, Tile)) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
         let codes = codes(rows, dim, -127);
         let dim = dim as u32;
@@ -102,7 +102,7 @@ pub(in crate::gpu) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Faul
         let options = KMeansCodesOptions { k, max_iterations: 2, seed: 1, exponent: 0, epoch: 0 };
         let points = CodePoints::new(&codes, dim, &options).map_err(refused)?;
 
-        let found = kmeans::kmeans_codes(gpu, level, points, dim, &options)?;
+        let found = kmeans::kmeans_codes(gpu, sides, points, dim, &options)?;
         let expected =
             crate::kmeans::reference::codes::kmeans_codes(&codes, dim, &options).map_err(refused)?;
         if found != expected {

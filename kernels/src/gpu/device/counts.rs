@@ -9,7 +9,7 @@ pub struct ListCounts {
     pub pairs: u64,
     /// Candidates that the host has read.
     pub candidates: u64,
-    /// Waits for a submission behind which no other was queued.
+    /// Waits at whose end the device had nothing queued.
     pub idle_waits: u64,
 }
 

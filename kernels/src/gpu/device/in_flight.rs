@@ -24,10 +24,12 @@ impl<'a> InFlight<'a> {
     /// Waits for the readbacks of all stages. Each has the length that was asked for.
     pub(in crate::gpu) fn finish(mut self) -> Result<Vec<Vec<u32>>, Fault> {
         self.is_awaited = true;
-        if self.gpu.submissions() == self.number {
-            self.gpu.counts().add_idle_wait();
-        }
-        self.gpu.read(&self.download, self.submission.clone(), |readbacks| Ok(copies(readbacks)))
+        self.gpu.read(&self.download, self.submission.clone(), |readbacks| {
+            if self.gpu.submissions() == self.number {
+                self.gpu.counts().add_idle_wait();
+            }
+            Ok(copies(readbacks))
+        })
     }
 }
 

@@ -87,17 +87,8 @@ impl Gpu {
         self.submit_batches(&[dispatches], reads, meanwhile, copied)
     }
 
-    /// The same for dispatches with their work, in as many submissions as [`work`](Self::work) requires.
-    pub(in crate::gpu) fn submit_steps<T>(
-        &self,
-        steps: &[(Dispatch<'_>, u64)],
-        reads: &[Readback<'_>],
-        meanwhile: impl FnOnce() -> T,
-    ) -> Result<(Vec<Vec<u32>>, T), Fault> {
-        self.submit_and_read(steps, reads, meanwhile, copied)
-    }
-
-    /// The same without a copy: `read` gets each readback where the driver has mapped it, and what `meanwhile` returned.
+    /// The same for dispatches with their work, in as many submissions as [`work`](Self::work) requires. `read` gets each
+    /// readback where the driver has mapped it, and what `meanwhile` returned.
     pub(in crate::gpu) fn submit_and_read<T, R>(
         &self,
         steps: &[(Dispatch<'_>, u64)],

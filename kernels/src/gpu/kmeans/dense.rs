@@ -1,26 +1,17 @@
-//! k-means on f32 rows. The rows stay on the device, which lists the centroids that can be nearest to each in every
-//! iteration ([`crate::gpu::lists`]). The CPU decides among them, and computes the first centroids and the means.
+//! k-means on f32 rows. The device helps to [assign](super::assign) them, and the CPU computes the first centroids and the means.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
-use rayon::prelude::*;
-
-use crate::exact::nearest::nearest;
+use super::assign::Assigner;
 use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
 use crate::gpu::device::passed::Tile;
-use crate::gpu::lists::{Batch, List, Lister, Queries, Space, Table};
-use crate::gpu::rows::secret::Secret;
-use crate::kmeans::quantize::quantize;
 use crate::kmeans::simd::{Means, SimdPoints};
 use crate::kmeans::{
     Clusters, DensePoints, KMeans, KMeansFitOptions, Move, Points, Rounds, Seeds, fit, for_metric, relabel,
 };
-use crate::platform::isa::{Level, compiled_for};
-use crate::types::{Cancellation, Codebook, DenseView, KernelError, Metric, SearchRows};
-
-/// Lists that one task decides, at least.
-const TASK_LISTS: usize = 256;
+use crate::platform::isa::Level;
+use crate::types::{Cancellation, DenseView, KernelError};
 
 /// Clusters the rows: the same answer as on the CPU. The inner error is the call's own: invalid input, or cancellation.
 pub(in crate::gpu) fn kmeans(
@@ -43,18 +34,8 @@ pub(in crate::gpu) fn kmeans(
     let cpu = SimdPoints::new(level, points, cancellation);
     let mut scratch = Vec::new();
     let view = cpu.points().view().block(&mut scratch);
-    // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
-    let space = Arc::new(Space::new(level, Metric::L2, view.into()));
-    let rows = DevicePoints {
-        gpu,
-        level,
-        tile,
-        rows: view,
-        queries: Queries::kept(gpu, &space, view.into(), Some(1))?,
-        space,
-        cpu: &cpu,
-        fault: OnceLock::new(),
-    };
+    let assigner = Assigner::new(gpu, (level, tile), view.into())?;
+    let rows = DevicePoints { assigner, cpu: &cpu, fault: OnceLock::new() };
     let trained = fit(&rows, dim, options, &given);
     match rows.fault.into_inner() {
         Some(fault) => Err(fault),
@@ -63,78 +44,10 @@ pub(in crate::gpu) fn kmeans(
 }
 
 struct DevicePoints<'a> {
-    gpu: &'a Gpu,
-    level: Level,
-    tile: Tile,
-    rows: DenseView<'a>,
-    queries: Queries<'a>,
-    space: Arc<Space>,
+    assigner: Assigner<'a>,
     cpu: &'a SimdPoints<'a>,
     /// The first fault. After it all rows go to centroid 0, which soon ends the training.
     fault: OnceLock<Fault>,
-}
-
-impl DevicePoints<'_> {
-    /// The nearest centroid of each row; `None` once the call is cancelled.
-    fn nearest(&self, centroids: &[f32]) -> Result<Option<Vec<u32>>, Fault> {
-        let dim = self.rows.dim();
-        // Centroids are finite.
-        let book = Codebook::new(Metric::L2, centroids.len() / dim, dim, centroids.to_vec())
-            .map_err(|error| Fault::Refused(error.to_string()))?;
-        let cancellation = self.cancellation();
-        let table = Table::scattered(self.gpu, Arc::clone(&self.space), book.view().into())?;
-        let lister = Lister::new(self.gpu, self.tile, table, Some(1), &cancellation);
-
-        let mut labels = vec![0; self.rows.rows()];
-        lister.for_queries(&self.queries, self.space.floor(None), &mut |batch: Batch, _| {
-            let lists = batch.lists.par_iter().with_min_len(TASK_LISTS);
-            let decided: Vec<_> = lists.map(|list| self.decide(list, centroids)).collect();
-            for (list, label) in batch.lists.iter().zip(decided) {
-                labels[list.row as usize] = label.ok_or(Fault::Mismatch("an empty list"))?;
-            }
-
-            let unlisted = Vec::from_iter(batch.unlisted.iter().map(|&row| row as usize));
-            for (&row, label) in unlisted.iter().zip(self.on_cpu(&book, &unlisted)) {
-                labels[row] = label;
-            }
-            Ok(())
-        })?;
-        if cancellation.is_cancelled() {
-            return Ok(None);
-        }
-
-        // A list of one centroid is not scored, so only a sample can show that it is the wrong one.
-        let sample = Secret::sample(labels.len());
-        if sample.iter().map(|&row| labels[row]).eq(self.on_cpu(&book, &sample)) {
-            Ok(Some(labels))
-        } else {
-            Err(Fault::Mismatch("a nearest centroid"))
-        }
-    }
-
-    fn decide(&self, list: &List, centroids: &[f32]) -> Option<u32> {
-        if list.partners().len() <= 1 {
-            return list.partners().next();
-        }
-        Some(compiled_for(
-            Some(self.level),
-            #[inline(always)]
-            || nearest(self.rows.row(list.row as usize), centroids, list.partners()),
-        ))
-    }
-
-    /// The nearest centroid of some rows, without the device.
-    fn on_cpu(&self, book: &Codebook, some: &[usize]) -> Vec<u32> {
-        /// Rows that are copied at a time.
-        const BATCH_ROWS: usize = 1 << 14;
-
-        let rows = SearchRows::from(self.rows);
-        let of_batch = |batch: &[usize]| {
-            let values = rows.gather(batch.iter().copied());
-            quantize(self.level, book, rows.view_of(&values), Cancellation::NONE)
-        };
-        some.chunks(BATCH_ROWS).flat_map(of_batch).flatten().map(|entry| entry.row).collect()
-    }
 }
 
 impl Points for DevicePoints<'_> {
@@ -167,7 +80,7 @@ impl Points for DevicePoints<'_> {
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
         if self.fault.get().is_none() {
-            match self.nearest(centroids) {
+            match self.assigner.nearest(centroids, &self.cancellation()) {
                 Ok(Some(found)) => return found,
                 Ok(None) => {}
                 Err(fault) => _ = self.fault.set(fault),

@@ -14,7 +14,7 @@ use tensor_shaders::kmeans_seeding::{
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
-use super::{CodesPart, DeviceCodes, SAMPLE, row_bytes};
+use super::{CodesPart, DeviceCodes, row_bytes};
 use crate::gpu::device::fault::Fault;
 use crate::gpu::device::memory::Lease;
 use crate::gpu::device::rate::PRODUCT_BYTES;
@@ -228,8 +228,7 @@ impl<'a> DeviceSeeding<'a> {
         // D² does not include the last round's row yet.
         let chosen = &chosen[..chosen.len().min(rounds - 1)];
 
-        let secret = Secret::new();
-        let rows = (0..SAMPLE).map(|draw| secret.row_of(points.rows(), draw));
+        let rows = Secret::sample(points.rows()).into_iter();
         let part_of = |row: usize| self.rows.parts.iter().find(|part| part.rows.contains(&row));
         let sample: Vec<_> = rows.filter_map(|row| part_of(row).map(|part| (row, part))).collect();
         let reads: Vec<_> =

@@ -96,10 +96,11 @@ impl Expected<'_> {
     /// Checks and sorts what the device has gathered.
     pub fn batch(&self, heads: &[Head], gathered: &[Candidate]) -> Result<Batch, Fault> {
         let lists = (&self.owners, heads).into_par_iter().with_min_len(TASK_LISTS).enumerate();
-        let outcome = |(list, (owner, head)): (usize, (&Option<(Asked, PackedRow)>, &Head))| {
-            owner.map(|(asked, packed)| self.outcome(list, asked, packed, head, gathered))
-        };
-        let outcomes: Vec<_> = lists.filter_map(outcome).collect();
+        let outcomes: Vec<_> = lists
+            .filter_map(|(list, (owner, head))| {
+                owner.map(|(asked, packed)| self.outcome(list, asked, packed, head, gathered))
+            })
+            .collect();
 
         let mut batch = Batch::default();
         for outcome in outcomes {

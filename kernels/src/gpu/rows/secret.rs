@@ -26,12 +26,8 @@ impl Secret {
         if rows <= SAMPLE {
             return (0..rows).collect();
         }
-        (0..SAMPLE).map(|draw| secret.row_of(rows, draw)).collect()
-    }
-
-    /// The random row below `rows` of the draw `number`. It drops a weight's lowest bit, which is always set.
-    pub(in crate::gpu) fn row_of(&self, rows: usize, number: usize) -> usize {
-        (self.weights(number)[0] >> 1) as usize % rows
+        // A weight's lowest bit is always set.
+        (0..SAMPLE).map(|draw| (secret.weights(draw)[0] >> 1) as usize % rows).collect()
     }
 }
 
