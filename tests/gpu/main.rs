@@ -26,14 +26,13 @@ mod verified;
 mod wrong_answers;
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use tensor_kernels::gpu::{Gpu, OpenError, Options};
 use tensor_kernels::{BackendKind, Kernels, Run, Threads};
 
-/// Options under which nothing is too small for the device, and a software device on a busy machine is not too slow.
+/// Options under which nothing is too small for the device.
 fn options() -> Options {
-    Options { least_pairs: 0, timeout: Duration::from_secs(60), ..Options::default() }
+    Options { least_pairs: 0, ..Options::default() }
 }
 
 /// A device of the test's own, or `None`, loudly, where this machine has no adapter and need not have one.

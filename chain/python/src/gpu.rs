@@ -85,7 +85,8 @@ mod backend {
                 "device gpu:{number}: the CPU computes instead, because this process was forked after its parent had \
                  loaded the GPU's driver, and an inherited driver can hang; use the start method 'spawn'"
             ));
-            return Ok(cpu);
+            // It is never opened, so each call reports that no GPU is available.
+            return Ok(cpu.with_accelerator(Arc::new(LazyGpu::new(Options::default(), false))));
         }
 
         let options = options(warnings)?;

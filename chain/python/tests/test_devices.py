@@ -22,7 +22,7 @@ expected = tc.search(rows, rows, k=3, device="cpu")
 def work_until_auto_has_decided():
     while True:
         np.testing.assert_array_equal(tc.search(rows, rows, k=3, device="auto"), expected)
-        if tc.last_run().fallback != "the GPU is not opened and calibrated yet":
+        if tc.last_run().fallback != "no GPU has been looked for and measured yet":
             return tc.last_run().fallback
 """
 pytestmark = pytest.mark.filterwarnings("ignore:.* computes on the CPU, and is far slower:RuntimeWarning")
@@ -79,11 +79,14 @@ def test_without_a_driver_auto_uses_the_cpu_and_gpu_is_an_error():
     program = """
         tc.search(rows, rows, device="auto")
         assert "vulkan" not in open("/proc/self/maps").read()
-        print(work_until_auto_has_decided())
-        try:
-            tc.search(rows, rows, device="gpu")
-        except RuntimeError as error:
-            print(error)
+        print(work_until_auto_has_decided(), flush=True)
+        if os.fork() == 0:
+            try:
+                tc.search(rows, rows, device="gpu")
+            except RuntimeError as error:
+                print(error, flush=True)
+            os._exit(0)
+        os.wait()
     """
     printed = run(program, VK_DRIVER_FILES="/nonexistent", VK_ICD_FILENAMES="/nonexistent")
     assert printed.startswith("no GPU is available\ndevice gpu:0: no adapter")
@@ -102,6 +105,7 @@ def test_a_forked_child_leaves_the_device_to_its_parent():
             with warnings.catch_warnings(record=True) as warned:
                 np.testing.assert_array_equal(index.search(rows, k=3, device="gpu"), expected)
             assert "'spawn'" in str(warned[0].message) and tc.last_run().backend == "simd"
+            assert tc.last_run().fallback == "no GPU is available"
             del index
             gc.collect()
             os._exit(0)

@@ -131,11 +131,11 @@ def test_the_estimator_runs_the_local_method() -> None:
 
 
 def test_an_estimator_that_a_release_pickled_gets_the_new_defaults() -> None:
-    """The fixture is ``KMeans(3, random_state=0).fit(rows)``."""
+    """The fixture is ``KMeans(3, random_state=0).fit(rows)``. It keeps the device that was stored with it."""
     rows = np.arange(60.0).reshape(20, 3) ** 2 % 17
     model = pickle.loads((FIXTURES / "kmeans-575e584.pickle").read_bytes())
     assert "method" not in vars(model)
-    assert model.get_params() == KMeans(3, random_state=0).get_params()
+    assert model.get_params() == KMeans(3, random_state=0, device="cpu").get_params()
     assert np.array_equal(model.predict(rows), model.labels_)
 
     released_centers = model.cluster_centers_

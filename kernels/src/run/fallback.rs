@@ -59,7 +59,7 @@ impl Fallback {
             Self::TooWide => "too many dimensions for the GPU",
             Self::TooFew => "too few pairs for the GPU",
             Self::Slower => "the CPU is expected to be faster",
-            Self::NotReady => "the GPU is not opened and calibrated yet",
+            Self::NotReady => "no GPU has been looked for and measured yet",
             Self::Absent => "no GPU is available",
             Self::OutOfMemory => "too large for the GPU's memory limit",
             Self::Timeout => "the GPU timed out",

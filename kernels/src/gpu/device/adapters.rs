@@ -12,13 +12,14 @@ use super::{OpenError, vulkan};
 #[must_use]
 pub fn driver_advice() -> &'static str {
     if Path::new("/dev/nvidiactl").exists() {
-        "an NVIDIA card is present, but Vulkan does not offer it. Install libvulkan1 and libegl1, and give a container the \
-         driver capability graphics. A MIG slice has no Vulkan"
+        "an NVIDIA card is present, but Vulkan does not offer it. Install libvulkan1 and libegl1, and start a container with \
+         NVIDIA_DRIVER_CAPABILITIES=graphics,utility. A MIG slice has no Vulkan"
     } else if Path::new("/dev/dri/renderD128").exists() {
         "a graphics card is present, but Vulkan does not offer it. Install libvulkan1 and mesa-vulkan-drivers, and join the \
          group that owns /dev/dri/renderD128"
     } else {
-        "a GPU needs its driver for Vulkan, Metal or DX12, and an NVIDIA container the driver capability graphics"
+        "a GPU needs a driver for Vulkan, Metal or DX12. On Linux, install libvulkan1 and the card's driver, and pass the \
+         card to a container"
     }
 }
 
@@ -152,6 +153,8 @@ pub(in crate::gpu) fn found(instance: &wgpu::Instance) -> Result<Vec<(Adapter, w
         match pollster::block_on(instance.request_adapter(&options)) {
             Ok(adapter) => found.push(adapter),
             Err(error) => {
+                // There is no driver that a forked child could inherit.
+                let _ = LOADED_BY.compare_exchange(process::id(), 0, Relaxed, Relaxed);
                 return Err(OpenError::NoAdapter { reason: format!("{} ({error})", driver_advice()) });
             }
         }

@@ -53,6 +53,8 @@ const TRANSIENT_BUFFERS: u64 = 16;
 
 /// The limit on memory where the card's is not known, or is that of the CPU.
 const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
+/// A software driver compiles a shader within its first submission, so its timeout is this many times as long.
+const SOFTWARE_PATIENCE: u32 = 6;
 /// What a scan on the matrix units needs.
 const MATRIX_FEATURES: wgpu::Features = wgpu::Features::EXPERIMENTAL_COOPERATIVE_MATRIX
     .union(wgpu::Features::SHADER_F16)
@@ -357,7 +359,8 @@ impl Gpu {
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        *self.timeout.lock().unwrap_or_else(PoisonError::into_inner)
+        let patience = if self.adapter.kind == AdapterKind::Software { SOFTWARE_PATIENCE } else { 1 };
+        self.timeout.lock().unwrap_or_else(PoisonError::into_inner).saturating_mul(patience)
     }
 
     /// The fault of a submission that took too long. Dropping a queue waits for its work without a limit, so this one is

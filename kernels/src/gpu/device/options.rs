@@ -12,8 +12,8 @@ pub struct Options {
     pub memory_bytes: u64,
     /// Maximum bytes of rows in one buffer; larger batches are split. Default: the adapter's limit, often only 128 MiB.
     pub buffer_bytes: u64,
-    /// How long one submission may take. Default: 10 s. A software driver then gets two more minutes to stop
-    /// working, because the process could not exit safely before.
+    /// How long one submission may take. Default: 10 s. A software driver has six times as long, and then two more
+    /// minutes to stop working, because the process could not exit safely before.
     pub timeout: Duration,
     /// Fewer pairs than these are left to the CPU. Default: 1,024, those of one workgroup.
     pub least_pairs: u64,
