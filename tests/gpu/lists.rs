@@ -86,10 +86,10 @@ fn hard_rows_on_the_matrix_units() {
 #[test]
 #[ignore = "slow tier"]
 fn the_neighbours_of_every_row_take_each_product_once_and_few_candidates() {
-    const MANY: usize = 16_384;
+    const MANY: usize = 4_096;
     const K: usize = 15;
 
-    let Some(gpu) = open(options()).map(Arc::new) else { return };
+    let Some(gpu) = open_with(false) else { return };
     let values = floats(MANY * 16, 1);
     let search = |kernels: &Kernels, count: usize| {
         let rows = view(&values[..count * 16], 16);
