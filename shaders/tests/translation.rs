@@ -22,8 +22,7 @@ fn uses_matrices(name: &str) -> bool {
 
 /// A source as naga reads it. Unless it uses matrices, it is valid with only what WebGPU requires of every adapter.
 fn parse(name: &str, source: &str) -> (Module, ModuleInfo) {
-    let capabilities =
-        if uses_matrices(name) { Capabilities::all() } else { Capabilities::SHADER_FLOAT16_IN_FLOAT32 };
+    let capabilities = if uses_matrices(name) { Capabilities::all() } else { Capabilities::empty() };
     let module = naga::front::wgsl::parse_str(source)
         .unwrap_or_else(|error| panic!("{name}: {}", error.emit_to_string(source)));
     let info = Validator::new(ValidationFlags::all(), capabilities)
