@@ -63,7 +63,7 @@ fn joined<S: serde::Serializer>(list: &[String], serializer: S) -> Result<S::Ok,
 #[command(next_help_heading = "Global options")]
 #[non_exhaustive]
 pub struct GpuArgs {
-    /// GPU memory to use at most, in MiB; 0 is half of the card's [default: 0].
+    /// GPU memory to use at most, in MiB [default: half of the card's].
     #[arg(long, global = true, value_name = "MIB")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpu_memory_mib: Option<u64>,
