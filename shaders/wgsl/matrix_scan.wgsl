@@ -23,12 +23,14 @@ fn start_of(place: u32) -> u32 {
 }
 
 // Offers the sums that a subgroup has stored. A lane keeps to four columns, and takes its turn at the rows.
+//
+// A subgroup barrier would not order workgroup memory. All subgroups have as many parts, so all reach these barriers.
 fn inspect(stored: u32, lane: u32, lanes: u32, first_row: u32, column: u32, columns: Columns) {
-    subgroupBarrier();
+    workgroupBarrier();
     for (var row = lane / SIDE; row < SIDE; row += lanes / SIDE) {
         offer_four(sums[stored + row * PITCH + lane % SIDE], first_row + row, column, columns);
     }
-    subgroupBarrier();
+    workgroupBarrier();
 }
 
 @compute @workgroup_size(THREADS)

@@ -25,6 +25,20 @@ fn staged(first: u32) -> mat4x4<f32> {
     return mat4x4(stage[first], stage[first + RUN], stage[first + 2u * RUN], stage[first + 3u * RUN]);
 }
 
+fn add_row(sums: vec4<f32>, columns: mat4x4<f32>, row: vec4<f32>) -> vec4<f32> {
+    return sums + columns[0] * row.x + columns[1] * row.y + columns[2] * row.z + columns[3] * row.w;
+}
+
+// This is `sums + columns * rows`, which would take more registers than AMD's cards have to spare.
+fn add_products(sums: mat4x4<f32>, columns: mat4x4<f32>, rows: mat4x4<f32>) -> mat4x4<f32> {
+    return mat4x4(
+        add_row(sums[0], columns, rows[0]),
+        add_row(sums[1], columns, rows[1]),
+        add_row(sums[2], columns, rows[2]),
+        add_row(sums[3], columns, rows[3]),
+    );
+}
+
 fn offer_sixteen(sums: mat4x4<f32>, row: u32, column: u32) {
     let columns = columns_from(column);
     var rest = sums;
@@ -60,14 +74,14 @@ fn scan(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index
         workgroupBarrier();
 
         for (var first = 0u; first < 4u * TILE; first += 2u * TILE) {
-            let upper = staged(first + row);
-            let lower = staged(first + row + RUN / 2u);
             let left = transpose(staged(first + TILE + column));
             let right = transpose(staged(first + TILE + column + RUN / 2u));
-            upper_left += left * upper;
-            upper_right += right * upper;
-            lower_left += left * lower;
-            lower_right += right * lower;
+            let upper = staged(first + row);
+            upper_left = add_products(upper_left, left, upper);
+            upper_right = add_products(upper_right, right, upper);
+            let lower = staged(first + row + RUN / 2u);
+            lower_left = add_products(lower_left, left, lower);
+            lower_right = add_products(lower_right, right, lower);
         }
     }
 
