@@ -195,7 +195,7 @@ fn measure(
         storageBarrier();
         for (var i = 0u; i < 4u; i++) {
             let info = rows[row + i];
-            // Exact modulo 2^32, as in `kmeans.wgsl`.
+            // Exact modulo 2^32, and a squared distance is at most 2^16 · 254², which is less.
             let distance = bitcast<u32>(info.value + square - 2 * products[i]);
             distances[(row + i) * TRIALS + local.x] = distance;
             if local.x == 0u {
