@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use proptest::prelude::*;
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
-    Control, Fallback, HalfKind, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions,
+    Codebook, Control, Fallback, HalfKind, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions,
     KernelError, Kernels, Metric,
 };
 
@@ -107,13 +107,7 @@ fn f32_rows_with_zeros_duplicates_and_an_outlier() {
         for metric in [Metric::L2, Metric::Cosine] {
             let options = KMeansOptions { k, max_iterations: 4, seed: 3, metric };
             let train = |kernels: &Kernels| kernels.kmeans(view(&values, dim), &options).unwrap();
-            let trained = train(&oracle).value;
-            assert_eq!(by_gpu(train(&gpu)), trained, "{rows} × {dim} by {metric:?}");
-
-            let label = |kernels: &Kernels| {
-                kernels.kmeans_labels(&trained.codebook, view(&values, dim).into()).unwrap()
-            };
-            assert_eq!(by_gpu(label(&gpu)), label(&oracle).value, "{rows} × {dim} by {metric:?}");
+            assert_eq!(by_gpu(train(&gpu)), train(&oracle).value, "{rows} × {dim} by {metric:?}");
         }
     }
 }
@@ -156,6 +150,45 @@ fn f32_rows_in_many_parts_and_cancelled_between_them() {
     let watched = gpu.with_control(to_cancel.get_or_init(Control::new));
     assert_eq!(train(&watched), Err(KernelError::Cancelled));
     assert_eq!(by_gpu(train(&gpu).unwrap()), expected, "cancelling is no fault");
+}
+
+#[test]
+fn rows_of_every_type_are_labelled() {
+    const DIM: usize = 9;
+
+    let Some(gpu) = shared() else { return };
+    let gpu = kernels(gpu);
+    let oracle = Kernels::scalar().unwrap();
+    let values = crate::search::values(150, DIM, 1);
+    let halves = oracle.half_narrow(view(&values, DIM), HalfKind::Bf16).unwrap().value;
+    for metric in [Metric::L2, Metric::Cosine] {
+        let book = Codebook::new(metric, 20, DIM, floats(10 * DIM, 2).repeat(2)).unwrap();
+        for rows in [view(&values, DIM).into(), halves.view().into()] {
+            let expected = oracle.kmeans_predict(&book, rows).unwrap().value;
+            assert_eq!(by_gpu(gpu.kmeans_predict(&book, rows).unwrap()), expected, "{metric}");
+            assert_eq!(by_gpu(gpu.kmeans_labels(&book, rows).unwrap()), expected.assignments, "{metric}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_local_method_takes_its_full_round_and_its_labels_there() {
+    const DIM: usize = 64;
+
+    let Some(gpu) = shared() else { return };
+    // Rows with a few values each have near centroids in many directions, which only a full round finds.
+    let values =
+        Vec::from_iter(floats(4_000 * DIM, 1).into_iter().map(|x| if x.abs() > 0.95 { x } else { 0.0 }));
+    let mut options = KMeansFitOptions::new(1_000);
+    options.max_iterations = 6;
+    let train = |kernels: &Kernels| {
+        kernels.kmeans_local(view(&values, DIM).into(), &options, Default::default()).unwrap()
+    };
+
+    let gpu = kernels(gpu);
+    assert!(by_gpu(train(&gpu)) == train(&Kernels::detect().unwrap()).value);
+    assert_eq!(gpu.asked(), [(("kmeans", None), 2)].into());
 }
 
 proptest! {

@@ -10,7 +10,7 @@ use crate::kmeans::{
     KMeans, KMeansFitOptions, KMeansInit, KMeansJob, KMeansPrediction, KMeansRows, PointRows,
 };
 use crate::run::{Fallback, Run};
-use crate::types::{Cancellation, Codebook, DenseView, KernelError, SearchRows};
+use crate::types::{Cancellation, Codebook, DenseView, KernelError};
 
 /// The usual share of seeding on a sample in a run.
 const SAMPLE_SEEDING_SHARE: f64 = 0.05;
@@ -144,28 +144,7 @@ impl Kernels {
     /// # Errors
     /// As [`kmeans_predict`](Self::kmeans_predict).
     pub fn kmeans_labels(&self, book: &Codebook, rows: KMeansRows<'_>) -> Result<Run<Vec<u32>>, KernelError> {
-        let KMeansRows::Dense(SearchRows::F32(dense)) = rows else {
-            return self.with_centroids(book, rows, |job| job.labels());
-        };
-
-        let run = self.watched(|cancellation| {
-            let job =
-                || KMeansJob::new(self.engine.level(), cancellation, rows, book.metric(), Some(book.view()));
-            let on_device = |accelerator: &dyn Accelerator| {
-                let search = |book: &Codebook, rows: DenseView<'_>| {
-                    let found = accelerator.quantize(book, rows, cancellation);
-                    cancellation.check()?;
-                    Ok(found.map_err(Stopped::Device)?.iter().flatten().map(|entry| entry.row).collect())
-                };
-                Stopped::split(job().map_err(Stopped::from).and_then(|job| job.labels_by(dense, search)))
-            };
-            let on_cpu = || {
-                cancellation.begin(rows.rows() as u64);
-                self.run(|_| job()?.labels())
-            };
-            self.run_accelerated(&Request::Quantize(book, dense), on_device, on_cpu)
-        })?;
-        run.transpose()
+        self.with_centroids(book, rows, |job| job.labels())
     }
 
     /// Writes the Euclidean distance of each row from each centroid to `out`, row-major. For a codebook by cosine, both
@@ -192,18 +171,26 @@ impl Kernels {
         rows: KMeansRows<'_>,
         work: impl FnOnce(KMeansJob<'_>) -> Result<T, KernelError> + Send,
     ) -> Result<Run<T>, KernelError> {
-        let run = self.run_watched(|engine, cancellation| {
+        let run = self.watched(|cancellation| {
             cancellation.begin(rows.rows() as u64);
-            let job = KMeansJob::new(engine.level(), cancellation, rows, book.metric(), Some(book.view()))?;
-            work(job)
+            self.run_offloading(cancellation, |offload| {
+                let job = KMeansJob::new(
+                    self.engine.level(),
+                    cancellation,
+                    rows,
+                    book.metric(),
+                    Some(book.view()),
+                )?;
+                work(job.offering_to(offload))
+            })
         })?;
         run.transpose()
     }
 }
 
-/// Why an accelerator gave no result.
+/// Why training on an accelerator gave no codebook.
 pub(super) enum Stopped {
-    /// The CPU has to compute it.
+    /// The CPU has to train.
     Device(Fallback),
     /// The call fails wherever it runs.
     Call(KernelError),
@@ -217,9 +204,9 @@ impl From<KernelError> for Stopped {
 
 impl Stopped {
     /// The call's result, or why the CPU has to compute it.
-    pub(super) fn split<T>(result: Result<T, Self>) -> Result<Result<T, KernelError>, Fallback> {
-        match result {
-            Ok(value) => Ok(Ok(value)),
+    pub(super) fn split(trained: Result<KMeans, Self>) -> Result<Result<KMeans, KernelError>, Fallback> {
+        match trained {
+            Ok(trained) => Ok(Ok(trained)),
             Err(Self::Call(error)) => Ok(Err(error)),
             Err(Self::Device(reason)) => Err(reason),
         }

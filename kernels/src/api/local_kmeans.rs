@@ -17,8 +17,8 @@ impl Kernels {
     /// `kmeans_fit` runs instead and [`LocalKMeans::lloyd`] says why. Only then do `init` and `tolerance` matter.
     ///
     /// Agreement: exact. Shape: `rows × dim` → `k × dim`, and one centroid a row. Cost: O(rows · dim) a round, and
-    /// O(rows · k · dim) each for the full round and for exact labels. It runs on the CPU, and holds a little more than
-    /// a byte for each value.
+    /// O(rows · k · dim) each for the full round and for exact labels. An accelerator can take those two steps. It
+    /// holds a little more than a byte for each value.
     ///
     /// ```
     /// use tensor_kernels::{DenseView, KMeansFitOptions, Kernels, LocalKMeansOptions};
@@ -68,8 +68,10 @@ impl Kernels {
         let cancellation = &self.cancellation;
         cancellation.check()?;
         cancellation.begin(0);
-        let run =
-            self.run(|engine| LocalJob { level: engine.level(), cancellation, rows, options, local }.fit());
+        let level = self.engine.level();
+        let run = self.run_offloading(cancellation, |offload| {
+            LocalJob { level, cancellation, rows, options, local, offload }.fit()
+        });
         cancellation.check()?;
         let value = run.value?;
         cancellation.finish()?;

@@ -27,6 +27,7 @@ mod isa_setting;
 mod ivf;
 mod join_stream;
 mod kmeans;
+mod kmeans_offload;
 mod local_kmeans;
 #[cfg(test)]
 mod memory_tests;

@@ -9,8 +9,9 @@ use wgpu::BufferUsages;
 use super::candidates::{Upload, structural_factor};
 use super::device::Gpu;
 use super::device::fault::Fault;
+use super::device::in_flight::InFlight;
 use super::device::memory::Lease;
-use super::device::submit::{Dispatch, Readback};
+use super::device::submit::{Dispatch, Readback, Stage};
 use super::rows::coded_rows::Layout;
 use super::rows::resident_rows::STRIP_ROWS;
 
@@ -126,12 +127,10 @@ pub(super) fn submit(
     let dispatches: Vec<_> = (0..buffers.len()).map(dispatch).collect();
 
     let reads: Vec<_> = buffers.iter().flat_map(RegionBuffers::reads).collect();
-    let (readbacks, ()) = gpu.submit_while(&dispatches, &reads, meanwhile)?;
-    if readbacks.len() != reads.len() {
-        return Err(Fault::Mismatch("a missing readback"));
-    }
+    let in_flight = InFlight::start(gpu, &[Stage { dispatches: &dispatches, reads: &reads }])?;
+    meanwhile();
 
-    let mut readbacks = readbacks.into_iter();
+    let mut readbacks = in_flight.finish()?.into_iter();
     let mut proposals = Vec::with_capacity(buffers.len());
     for region in &buffers {
         let tallies = readbacks.next().unwrap_or_default();

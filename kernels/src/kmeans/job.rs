@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::offload::{Offload, either};
 use super::predict::Predictor;
 use super::sparse::{SparsePoints, SparsePredictor};
 use super::{
@@ -27,6 +28,7 @@ pub(crate) struct KMeansJob<'a> {
     metric: Metric,
     /// The caller's centroids; empty if there are none.
     centroids: Vec<f32>,
+    offload: Option<&'a dyn Offload>,
 }
 
 impl<'a> KMeansJob<'a> {
@@ -51,7 +53,12 @@ impl<'a> KMeansJob<'a> {
             Some(given) => for_metric(given, metric)?,
             None => Vec::new(),
         };
-        Ok(Self { level, cancellation, rows, metric, centroids })
+        Ok(Self { level, cancellation, rows, metric, centroids, offload: None })
+    }
+
+    /// Lets an accelerator label dense rows.
+    pub(crate) fn offering_to(self, offload: &'a dyn Offload) -> Self {
+        Self { offload: Some(offload), ..self }
     }
 
     /// Has `train` cluster the rows with a weight and a direction, then assigns the others.
@@ -164,27 +171,15 @@ impl<'a> KMeansJob<'a> {
     /// The nearest centroid of each row.
     pub(crate) fn labels(&self) -> Result<Vec<u32>, KernelError> {
         let mut labels = match (self.rows, Level::open(self.level)) {
-            (KMeansRows::Dense(rows), Some(level)) => self.predictor(rows).labels(level),
+            (KMeansRows::Dense(rows), Some(level)) => {
+                let rows = self.predictor(rows);
+                either(self.offload, rows.shape(), |search| rows.labels_by(search), || rows.labels(level))
+            }
             (KMeansRows::Dense(rows), None) => self.label_batches(rows)?,
             (KMeansRows::Sparse(rows), _) => self.sparse_predictor(rows).labels(),
         };
         self.cancellation.check()?;
 
-        for row in self.zero_rows() {
-            labels[row] = 0;
-        }
-        Ok(labels)
-    }
-
-    /// The same bytes from `search`, which finds the nearest entry of a codebook for each row.
-    pub(crate) fn labels_by<E: From<KernelError>>(
-        &self,
-        rows: DenseView<'a>,
-        search: impl FnOnce(&Codebook, DenseView<'_>) -> Result<Vec<u32>, E>,
-    ) -> Result<Vec<u32>, E> {
-        let Predictor { rows, centroids, .. } = self.predictor(rows.into());
-        let book = Codebook::new(Metric::L2, centroids.rows(), centroids.dim(), self.centroids.clone())?;
-        let mut labels = rows.with_view(|rows| search(&book, rows))?;
         for row in self.zero_rows() {
             labels[row] = 0;
         }
@@ -233,7 +228,15 @@ impl<'a> KMeansJob<'a> {
 
     fn predict_with(&self, hints: Option<&[u32]>) -> Result<KMeansPrediction, KernelError> {
         let mut found = match (self.rows, Level::open(self.level)) {
-            (KMeansRows::Dense(rows), Some(level)) => self.predictor(rows).predict(level, hints),
+            (KMeansRows::Dense(rows), Some(level)) => {
+                let rows = self.predictor(rows);
+                either(
+                    self.offload,
+                    rows.shape(),
+                    |search| rows.predict_by(level, search),
+                    || rows.predict(level, hints),
+                )
+            }
             (KMeansRows::Dense(rows), None) => self.predict_batches(rows)?,
             (KMeansRows::Sparse(rows), _) => self.sparse_predictor(rows).predict(),
         };

@@ -10,7 +10,7 @@
 //! 4. [`lloyd`] moves centroids to their means and rows to their nearest centroids, until the run converges.
 //!
 //! With trained centroids, [`nearest`] labels rows, and [`predict`] and [`quantize`] also score them. [`residual`] and
-//! [`stream`] build residuals and online k-means on that.
+//! [`stream`] build residuals and online k-means on that. An accelerator can label rows through [`offload`].
 //!
 //! [`local`] is another way to train, for large k. It shares none of these stages.
 //!
@@ -37,6 +37,7 @@ pub(crate) mod local;
 pub(crate) mod memory;
 pub(crate) mod nearest;
 mod normalize;
+pub(crate) mod offload;
 mod options;
 pub(crate) mod partitioned;
 mod predict;

@@ -176,7 +176,7 @@ impl From<&KMeansOptions> for KMeansFitOptions<'_> {
 }
 
 /// The nearest centroid of each row.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct KMeansPrediction {
     /// As [`KMeans::assignments`](crate::KMeans::assignments).

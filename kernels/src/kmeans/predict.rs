@@ -4,11 +4,13 @@ use rayon::prelude::*;
 
 use super::nearest::PreparedCentroids;
 use super::nearest::leading::LeadingFilter;
+use super::offload::{Search, Shape};
 use super::scores::LabelledRows;
 use super::{KMeansPrediction, PointRows};
 use crate::exact::nearest::quick_squared_distance;
 use crate::platform::isa::Level;
-use crate::types::{Cancellation, DenseView, Metric};
+use crate::run::Fallback;
+use crate::types::{Cancellation, DenseView, KernelError, Metric};
 
 /// Rows and centroids, both prepared for the metric. Progress counts rows. After a cancellation the remaining results
 /// mean nothing.
@@ -46,6 +48,37 @@ impl Predictor<'_> {
             LabelledRows { rows, centroids: self.centroids, labels }.squared_distances(level, squares);
         });
         KMeansPrediction { assignments, squared_distances }
+    }
+
+    pub(super) fn shape(&self) -> Shape {
+        Shape { rows: self.rows.rows(), centroids: self.centroids.rows(), dim: self.rows.dim() }
+    }
+
+    /// [`labels`](Self::labels) from an accelerator.
+    pub(super) fn labels_by(&self, search: Search<'_>) -> Result<Vec<u32>, Fallback> {
+        let mut labels = Vec::with_capacity(self.rows.rows());
+        for batch in self.shape().batches().take_while(|_| !self.cancellation.is_cancelled()) {
+            let rows = self.rows.slice(batch.start, batch.len());
+            let found = rows.with_view(|rows| Ok::<_, KernelError>(search(self.centroids, rows, 1)));
+            let found = found.map_err(|_| Fallback::OutOfMemory)??;
+            labels.extend(found.iter().flatten().map(|nearest| nearest.row));
+            self.cancellation.advance(batch.len() as u64);
+        }
+        Ok(labels)
+    }
+
+    /// [`predict`](Self::predict) with the labels of an accelerator.
+    pub(super) fn predict_by(&self, level: Level, search: Search<'_>) -> Result<KMeansPrediction, Fallback> {
+        let assignments = self.labels_by(search)?;
+        let mut squared_distances = vec![0.0; assignments.len()];
+
+        let quiet = Predictor { cancellation: &self.cancellation.without_progress(), ..*self };
+        let len = self.rows.block_rows();
+        let outputs = assignments.par_chunks(len).zip(squared_distances.par_chunks_mut(len));
+        quiet.for_each_task(len, outputs, |_, rows, (labels, squares)| {
+            LabelledRows { rows, centroids: self.centroids, labels }.squared_distances(level, squares);
+        });
+        Ok(KMeansPrediction { assignments, squared_distances })
     }
 
     /// Writes the distance of each row from each centroid, row-major.

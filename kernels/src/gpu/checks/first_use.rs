@@ -46,7 +46,8 @@ fn lists_agree(gpu: &Gpu, sides: (Level, Tile)) -> Result<bool, Fault> {
     const LONG: usize = 512;
 
     let cancelling = |at: usize| {
-        let (row, column) = (at / LONG, at % LONG);
+        let row = at / LONG;
+        let column = at % LONG;
         let sign = if (row % 2 == 1) != (row % 4 >= 2 && column >= LONG / 2) { -1.0 } else { 1.0 };
         sign * (1.0 + ((row * 7 + column * 3) % 11) as f32 / 16.0)
     };

@@ -16,8 +16,9 @@ use crate::accelerator::host::Phase;
 use crate::gpu::candidates::{PairQuery, filter_terms};
 use crate::gpu::device::Gpu;
 use crate::gpu::device::fault::Fault;
+use crate::gpu::device::in_flight::InFlight;
 use crate::gpu::device::memory::Lease;
-use crate::gpu::device::submit::{Dispatch, Readback};
+use crate::gpu::device::submit::{Dispatch, Readback, Stage};
 use crate::gpu::rows::coded_rows::Layout;
 use crate::gpu::rows::resident_rows::{ResidentRows, Strip};
 use crate::gpu::rows::verifier::{RowOutcome, Verifier};
@@ -192,20 +193,15 @@ fn submit(
     }
 
     let groups = |rows: &Range<usize>| rows.len().div_ceil(SIDE) as u32;
-    let mut steps = Vec::with_capacity(regions.len());
-    for (region, bindings) in regions.iter().zip(&bindings) {
+    let dispatches = Vec::from_iter(regions.iter().zip(&bindings).map(|(region, bindings)| {
         let workgroups = (groups(&region.right), groups(&region.left));
-        // The regions fit one submission, so their work need not be counted.
-        steps.push((Dispatch { pipeline, bindings, workgroups, cleared: &[] }, 0));
-    }
-
-    let read = |readbacks: &[&[u32]], ()| {
+        Dispatch { pipeline, bindings, workgroups, cleared: &[] }
+    }));
+    InFlight::start(gpu, &[Stage { dispatches: &dispatches, reads: &reads }])?.read(|readbacks| {
         for (region, words) in regions.iter().zip(readbacks) {
             take(region, words);
         }
-        Ok(())
-    };
-    gpu.submit_and_read(&steps, &reads, || (), read)
+    })
 }
 
 #[cfg(test)]

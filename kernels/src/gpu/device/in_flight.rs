@@ -1,8 +1,9 @@
-//! A submission whose readbacks are collected later, so that its caller can queue another first.
+//! A submission whose readbacks are collected later, so that its caller can work or queue another first.
 
 use super::Gpu;
 use super::fault::Fault;
-use super::submit::{Download, Stage, copies};
+use super::submit::{Download, Stage};
+use crate::accelerator::host::Phase;
 
 /// Work that the device may not have finished. Dropping it discards the results.
 pub(in crate::gpu) struct InFlight<'a> {
@@ -22,13 +23,18 @@ impl<'a> InFlight<'a> {
     }
 
     /// Waits for the readbacks of all stages. Each has the length that was asked for.
-    pub(in crate::gpu) fn finish(mut self) -> Result<Vec<Vec<u32>>, Fault> {
+    pub(in crate::gpu) fn finish(self) -> Result<Vec<Vec<u32>>, Fault> {
+        self.read(|readbacks| Phase::Copying.run(|| readbacks.iter().map(|words| words.to_vec()).collect()))
+    }
+
+    /// The same without a copy: `read` gets them where the driver has mapped them.
+    pub(in crate::gpu) fn read<R>(mut self, read: impl FnOnce(&[&[u32]]) -> R) -> Result<R, Fault> {
         self.is_awaited = true;
         self.gpu.read(&self.download, self.submission.clone(), |readbacks| {
             if self.gpu.submissions() == self.number {
                 self.gpu.counts().add_idle_wait();
             }
-            Ok(copies(readbacks))
+            read(readbacks)
         })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | modules | what they hold |
 //! |---|---|
-//! | `adapters`, `visible`, `vulkan`, `options` | finding and configuring a device |
+//! | `adapters`, `visible`, `vulkan`, `matrices`, `options` | finding and configuring a device |
 //! | `fault`, `passed` | what disables it, and the self-tests that it has passed |
 //! | `memory`, `upload`, `staged`, `pipelines` | buffers and their filling, rows that may not fit, compiled kernels |
 //! | `submit`, `stream`, `in_flight`, `wait` | submissions, their readbacks, and timeouts |
@@ -13,6 +13,7 @@ pub(super) mod counts;
 pub(super) mod fault;
 pub(super) mod in_flight;
 pub(super) mod link;
+mod matrices;
 pub(super) mod memory;
 pub(super) mod options;
 pub(super) mod passed;
@@ -31,13 +32,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use tensor_shaders::lists::{MATRICES, MATRIX_SHARED_BYTES, MatrixShader};
+use tensor_shaders::lists::MatrixShader;
 use tensor_shaders::tile::SIDE;
 use tensor_shaders::{MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES};
 
 use self::adapters::{Adapter, AdapterKind, found, instance};
 use self::counts::{Counters, ListCounts};
 use self::fault::Fault;
+use self::matrices::{matrices_of, request_matrices};
 use self::memory::Memory;
 use self::options::Options;
 use self::passed::FirstUse;
@@ -55,11 +57,6 @@ const TRANSIENT_BUFFERS: u64 = 16;
 const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
 /// A software driver compiles a shader within its first submission, so its timeout is this many times as long.
 const SOFTWARE_PATIENCE: u32 = 6;
-/// What a scan on the matrix units needs.
-const MATRIX_FEATURES: wgpu::Features = wgpu::Features::EXPERIMENTAL_COOPERATIVE_MATRIX
-    .union(wgpu::Features::SHADER_F16)
-    .union(wgpu::Features::SUBGROUP)
-    .union(wgpu::Features::SUBGROUP_BARRIER);
 
 /// A GPU that has passed its self-tests. Share one among all threads.
 pub struct Gpu {
@@ -148,34 +145,6 @@ fn required_limits(offered: &wgpu::Limits) -> wgpu::Limits {
         max_compute_workgroups_per_dimension: usual.max_compute_workgroups_per_dimension,
         ..usual.or_worse_values_from(offered)
     }
-}
-
-/// The first scan whose matrices the adapter has.
-fn matrices_of(adapter: &wgpu::Adapter) -> Option<&'static MatrixShader> {
-    use wgpu::CooperativeScalarType::{F16, F32};
-
-    let has_room = adapter.limits().max_compute_workgroup_storage_size >= MATRIX_SHARED_BYTES;
-    if !adapter.features().contains(MATRIX_FEATURES) || !has_room {
-        return None;
-    }
-    let lanes = adapter.get_info().subgroup_min_size;
-    let offered = adapter.cooperative_matrix_properties();
-    MATRICES.iter().filter(|scan| lanes >= scan.min_lanes).find(|scan| {
-        offered.iter().any(|one| {
-            [one.m_size, one.n_size, one.k_size] == [scan.side; 3] && one.ab_type == F16 && one.cr_type == F32
-        })
-    })
-}
-
-/// Adds what a scan on the matrix units needs.
-#[expect(unsafe_code, reason = "wgpu calls its cooperative matrices experimental")]
-fn request_matrices(descriptor: &mut wgpu::DeviceDescriptor<'_>) {
-    descriptor.required_features = MATRIX_FEATURES;
-    descriptor.required_limits.max_compute_workgroup_storage_size = MATRIX_SHARED_BYTES;
-    // SAFETY: wgpu does not check the bounds of a matrix's loads and stores. Only `matrix_scan.wgsl` has any. It loads
-    // within tiles, and a buffer of rows always has whole ones. It stores within its subgroup's share of an array that has
-    // room for the smallest subgroups that `matrices_of` accepts.
-    descriptor.experimental_features = unsafe { wgpu::ExperimentalFeatures::enabled() };
 }
 
 impl Gpu {

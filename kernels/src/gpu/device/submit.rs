@@ -1,11 +1,11 @@
-//! Submissions: clear the outputs, run the kernels, copy the results and wait with a timeout. The CPU can work meanwhile.
+//! Submissions: clear the outputs, run the kernels, copy the results and wait with a timeout.
 
-use std::ops::Range;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use super::Gpu;
 use super::fault::Fault;
+use super::in_flight::InFlight;
 use super::memory::Lease;
 use crate::accelerator::host::Phase;
 
@@ -74,32 +74,7 @@ impl Gpu {
         dispatches: &[Dispatch<'_>],
         reads: &[Readback<'_>],
     ) -> Result<Vec<Vec<u32>>, Fault> {
-        self.submit_while(dispatches, reads, || ()).map(|(readbacks, ())| readbacks)
-    }
-
-    /// As [`submit`](Self::submit), and runs `meanwhile` on the CPU while the device works.
-    pub(in crate::gpu) fn submit_while<T>(
-        &self,
-        dispatches: &[Dispatch<'_>],
-        reads: &[Readback<'_>],
-        meanwhile: impl FnOnce() -> T,
-    ) -> Result<(Vec<Vec<u32>>, T), Fault> {
-        self.submit_batches(&[dispatches], reads, meanwhile, copied)
-    }
-
-    /// The same for dispatches with their work, in as many submissions as [`work`](Self::work) requires. `read` gets each
-    /// readback where the driver has mapped it, and what `meanwhile` returned.
-    pub(in crate::gpu) fn submit_and_read<T, R>(
-        &self,
-        steps: &[(Dispatch<'_>, u64)],
-        reads: &[Readback<'_>],
-        meanwhile: impl FnOnce() -> T,
-        read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
-    ) -> Result<R, Fault> {
-        let dispatches: Vec<_> = steps.iter().map(|&(dispatch, _)| dispatch).collect();
-        let batches = batches(steps.iter().map(|&(_, work)| work), self.work());
-        let batches: Vec<_> = batches.into_iter().map(|batch| &dispatches[batch]).collect();
-        self.submit_batches(&batches, reads, meanwhile, read)
+        InFlight::start(self, &[Stage { dispatches, reads }])?.finish()
     }
 
     /// Runs a dispatch twice, and returns the shorter time.
@@ -112,38 +87,12 @@ impl Gpu {
         Ok(time()?.min(time()?))
     }
 
-    /// One submission for each of at least one batch. Two are in flight, so that the device never waits for the host,
-    /// and no more, so that other threads' submissions do not time out behind them.
-    fn submit_batches<T, R>(
-        &self,
-        batches: &[&[Dispatch<'_>]],
-        reads: &[Readback<'_>],
-        meanwhile: impl FnOnce() -> T,
-        read: impl FnOnce(&[&[u32]], T) -> Result<R, Fault>,
-    ) -> Result<R, Fault> {
-        let download = Download::new(self, reads)?;
-        let start = |at: usize| {
-            let is_last = at + 1 == batches.len();
-            self.start(&[Stage { dispatches: batches[at], reads }], is_last.then_some(&download))
-        };
-
-        let mut in_flight = start(0)?;
-        let value = meanwhile();
-        for next in 1..batches.len() {
-            let queued = start(next)?;
-            self.wait(in_flight)?;
-            in_flight = queued;
-        }
-
-        self.read(&download, in_flight, |readbacks| read(readbacks, value))
-    }
-
     /// Waits for a submission, and lends its readbacks to `read`.
     pub(in crate::gpu) fn read<R>(
         &self,
         download: &Download,
         submission: wgpu::SubmissionIndex,
-        read: impl FnOnce(&[&[u32]]) -> Result<R, Fault>,
+        read: impl FnOnce(&[&[u32]]) -> R,
     ) -> Result<R, Fault> {
         self.check_alive()?;
         let Download { staging, lengths } = download;
@@ -161,7 +110,7 @@ impl Gpu {
         &self,
         mapped: &[u8],
         lengths: &[usize],
-        read: impl FnOnce(&[&[u32]]) -> Result<R, Fault>,
+        read: impl FnOnce(&[&[u32]]) -> R,
     ) -> Result<R, Fault> {
         let lengths = || lengths.iter().copied();
         let mut rest: &[u32] = bytemuck::try_cast_slice(mapped).unwrap_or_default();
@@ -174,7 +123,7 @@ impl Gpu {
         }
 
         let is_whole = readbacks.iter().map(|readback| readback.len()).eq(lengths());
-        if is_whole { read(&readbacks) } else { Err(Fault::Mismatch("a truncated readback")) }
+        if is_whole { Ok(read(&readbacks)) } else { Err(Fault::Mismatch("a truncated readback")) }
     }
 
     /// Submits stages, with their copies if there is a download.
@@ -238,33 +187,6 @@ impl Gpu {
     }
 }
 
-fn copied<T>(readbacks: &[&[u32]], value: T) -> Result<(Vec<Vec<u32>>, T), Fault> {
-    Ok((copies(readbacks), value))
-}
-
-/// Readbacks that outlive their mapping.
-pub(in crate::gpu) fn copies(readbacks: &[&[u32]]) -> Vec<Vec<u32>> {
-    Phase::Copying.run(|| readbacks.iter().map(|readback| readback.to_vec()).collect())
-}
-
-/// Consecutive steps whose work is at most `most` together, or one step that has more; at least one range.
-fn batches(works: impl ExactSizeIterator<Item = u64>, most: u64) -> Vec<Range<usize>> {
-    let mut batches = Vec::new();
-    let mut first = 0;
-    let mut sum = 0u64;
-    let steps = works.len();
-    for (step, work) in works.enumerate() {
-        sum = sum.saturating_add(work);
-        if sum > most && step > first {
-            batches.push(first..step);
-            first = step;
-            sum = work;
-        }
-    }
-    batches.push(first..steps);
-    batches
-}
-
 /// Encodes dispatches of which only the first may clear buffers. wgpu orders the dispatches of a pass as it does passes,
 /// and makes two command buffers for each pass. Metal loses the device if all threads together have 4,096 of those.
 fn encode_pass(device: &wgpu::Device, encoder: &mut wgpu::CommandEncoder, dispatches: &[Dispatch<'_>]) {
@@ -290,14 +212,4 @@ fn encode_pass(device: &wgpu::Device, encoder: &mut wgpu::CommandEncoder, dispat
 
 const fn bytes(words: usize) -> u64 {
     words as u64 * 4
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn steps_share_a_submission_up_to_its_work() {
-        assert_eq!(batches([4, 6, 1, 30, 0, 10].into_iter(), 10), [0..2, 2..3, 3..4, 4..6]);
-    }
 }

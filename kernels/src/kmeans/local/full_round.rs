@@ -5,8 +5,10 @@ use rayon::prelude::*;
 use super::centroids::Centroids;
 use super::cluster::{Cluster, Move, clusters_per_task};
 use super::leading::{LeadingScan, MemberLists};
+use super::nearest_first::NearestFirst;
 use super::points::CodedPoints;
 use super::scan::{Batch, Candidates, Choice, MAX_CANDIDATES, Scanner};
+use crate::kmeans::offload::{Offload, Search, Shape, either};
 
 const PROBE_POINTS: usize = 1_024;
 /// The share of the cost that the shortlists may miss.
@@ -62,7 +64,31 @@ impl<'a> FullRound<'a> {
     }
 
     /// Sends off the points that find a cheaper centroid.
-    pub(super) fn reassign(&self, clusters: &mut [Cluster]) -> Vec<Vec<Move>> {
+    pub(super) fn reassign(&self, clusters: &mut [Cluster], offload: &dyn Offload) -> Vec<Vec<Move>> {
+        let shape =
+            Shape { rows: self.points.len(), centroids: self.centroids.len(), dim: self.points.dim() };
+        let on_device = |search: Search<'_>| {
+            let nearest_first = NearestFirst::new(self.points, self.centroids, self);
+            nearest_first.choose(shape, MemberLists::of(clusters).view(), search).map(Some)
+        };
+        let Some(mut choices) = either(Some(offload), shape, on_device, || None) else {
+            return self.reassign_on_cpu(clusters);
+        };
+        if self.points.cancellation.is_cancelled() {
+            return Vec::new();
+        }
+
+        let mut rest = &mut choices[..];
+        let of_clusters =
+            Vec::from_iter(clusters.iter().map_while(|cluster| rest.split_off_mut(..cluster.members.len())));
+        let follow = |mut moves, (cluster, choices): (&mut Cluster, &mut [Choice])| {
+            cluster.follow(self.points, choices, &mut moves);
+            moves
+        };
+        clusters.par_iter_mut().zip(of_clusters).fold(Vec::new, follow).collect()
+    }
+
+    fn reassign_on_cpu(&self, clusters: &mut [Cluster]) -> Vec<Vec<Move>> {
         let leading = LeadingScan::new(self.points, self.centroids, MemberLists::of(clusters).view());
         let task = |clusters: &mut [Cluster]| {
             // Together, small clusters fill whole panels.

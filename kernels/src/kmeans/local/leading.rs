@@ -8,6 +8,8 @@
 //! by less than that again. So another centroid than the point's own can be among the cheapest two only if
 //! D² ≤ ((1 + 2⁻¹³) C + 2⁻²⁰ S²) / f. The longest centroid stands in for each in S.
 
+use std::ops::Range;
+
 use rayon::prelude::*;
 
 use super::centroids::Centroids;
@@ -21,7 +23,7 @@ use crate::types::DenseView;
 /// Points that are filtered together.
 const BLOCK_POINTS: usize = 256;
 /// Consecutive points that share a list. Members of one cluster have much the same candidates.
-const GROUP_POINTS: usize = 32;
+pub(super) const GROUP_POINTS: usize = 32;
 /// A column of a point's candidate costs as much as this many int8 products, since its whole group meets it.
 const CANDIDATE_COST: f64 = 12.0;
 const COST_MARGIN: f64 = 1.0 + 1.0 / (1 << 13) as f64;
@@ -53,13 +55,19 @@ impl MemberLists {
 
 #[derive(Clone, Copy)]
 pub(super) struct Members<'m> {
-    points: &'m [u32],
-    labels: &'m [u32],
+    pub(super) points: &'m [u32],
+    pub(super) labels: &'m [u32],
     runners_up: &'m [u32],
 }
 
 impl Members<'_> {
-    fn groups(self, len: usize) -> impl Iterator<Item = Self> {
+    pub(super) fn slice(self, range: Range<usize>) -> Self {
+        let [points, labels, runners_up] =
+            [self.points, self.labels, self.runners_up].map(|all| &all[range.clone()]);
+        Self { points, labels, runners_up }
+    }
+
+    pub(super) fn groups(self, len: usize) -> impl Iterator<Item = Self> {
         let groups = self.points.chunks(len).zip(self.labels.chunks(len)).zip(self.runners_up.chunks(len));
         groups.map(|((points, labels), runners_up)| Self { points, labels, runners_up })
     }
@@ -122,7 +130,7 @@ impl<'a> LeadingScan<'a> {
 
 /// The scratch space of one thread.
 #[derive(Default)]
-struct Scratch {
+pub(super) struct Scratch {
     scanner: Scanner,
     candidates: Candidates,
     /// A bit for each centroid.
@@ -130,7 +138,7 @@ struct Scratch {
 }
 
 /// Scans points against lists that are made for them.
-struct ListScan<'a> {
+pub(super) struct ListScan<'a> {
     points: &'a CodedPoints<'a>,
     centroids: &'a Centroids,
     /// The greatest length of a centroid.
@@ -138,13 +146,13 @@ struct ListScan<'a> {
 }
 
 impl<'a> ListScan<'a> {
-    fn new(points: &'a CodedPoints<'a>, centroids: &'a Centroids) -> Self {
+    pub(super) fn new(points: &'a CodedPoints<'a>, centroids: &'a Centroids) -> Self {
         let squares = centroids.ids().into_iter().map(|id| centroids.codes.terms(id).square);
         Self { points, centroids, longest: f64::from(squares.fold(0.0, f32::max)).sqrt() }
     }
 
     /// At least 1 / f.
-    fn stretch(&self, id: usize) -> f32 {
+    pub(super) fn stretch(&self, id: usize) -> f32 {
         self.centroids.sizes[id].usual_joining_factor.recip().next_up()
     }
 
@@ -153,17 +161,21 @@ impl<'a> ListScan<'a> {
         let mut reaches = Vec::new();
         for group in members.groups(len) {
             let known = self.choose_among(group, group.runners_up.iter().copied(), scratch);
-            for (&point, choice) in group.points.iter().zip(known) {
-                let lengths = f64::from(self.points.codes.terms(point).square).sqrt() + self.longest;
-                reaches
-                    .push(COST_MARGIN * f64::from(choice.second.cost) + DISTANCE_ERROR * lengths * lengths);
-            }
+            reaches.extend(
+                group.points.iter().zip(known).map(|(&point, known)| self.squared_reach(point, known)),
+            );
         }
         reaches
     }
 
+    /// The same for a point that knows these two offers.
+    pub(super) fn squared_reach(&self, point: u32, known: Choice) -> f64 {
+        let lengths = f64::from(self.points.codes.terms(point).square).sqrt() + self.longest;
+        COST_MARGIN * f64::from(known.second.cost) + DISTANCE_ERROR * lengths * lengths
+    }
+
     /// The choices of a group among its own centroids and some others, which may repeat.
-    fn choose_among(
+    pub(super) fn choose_among(
         &self,
         group: Members<'_>,
         others: impl Iterator<Item = u32>,
@@ -201,11 +213,15 @@ mod tests {
     use super::*;
     use crate::coding::canonical::Encoder;
     use crate::coding::tests::samples::{Kind, sample, view};
+    use crate::dense::reference::search::search;
     use crate::kmeans::KMeansFitOptions;
     use crate::kmeans::local::full_round::FullRound;
+    use crate::kmeans::local::nearest_first::NearestFirst;
     use crate::kmeans::local::points::Points;
+    use crate::kmeans::offload::Shape;
     use crate::platform::isa::Level;
-    use crate::types::Cancellation;
+    use crate::run::Fallback;
+    use crate::types::{Cancellation, Metric, Neighbor, SearchSpec};
 
     const DIM: usize = 4;
     const K: usize = 600;
@@ -216,6 +232,15 @@ mod tests {
             .iter()
             .map(|choice| [choice.best, choice.second].map(|offer| (offer.centroid, offer.cost)))
             .collect()
+    }
+
+    fn nearest_centroids(
+        centroids: DenseView<'_>,
+        rows: DenseView<'_>,
+        count: usize,
+    ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
+        let spec = SearchSpec::new(Metric::L2, Some(count), None);
+        Ok(search(centroids.into(), rows.into(), spec, Cancellation::NONE).0)
     }
 
     /// Clusters of one and two points have the least joining factors.
@@ -237,7 +262,17 @@ mod tests {
                 }
 
                 let mut members = MemberLists::of(&clusters);
-                let expected = FullRound::new(points, &centroids).choose(&members.points, &members.labels);
+                let all = FullRound::new(points, &centroids);
+                let expected = all.choose(&members.points, &members.labels);
+
+                let shape = Shape { rows: ROWS, centroids: K, dim: DIM };
+                let found = NearestFirst::new(points, &centroids, &all).choose(
+                    shape,
+                    members.view(),
+                    &nearest_centroids,
+                );
+                assert!(offers(&found.unwrap()) == offers(&expected), "{kind:?}, the nearest first");
+
                 let scan = ListScan::new(points, &centroids);
                 let targets = centroids.codes.decode(&centroids.ids());
                 let filter = ReachFilter::of_depth(level, view(&targets, DIM), &|id| scan.stretch(id), DIM);

@@ -7,7 +7,7 @@
 //!    the rule of [`hartigan`].
 //! 4. [`swaps`] move centroids from where they are missed least to where they gain most.
 //! 5. If a probe shows that the shortlists miss much, one [`full_round`] compares every point with all centroids.
-//!    Their [`leading`] coordinates may rule out most of them first.
+//!    Their [`leading`] coordinates may rule out most of them first, or an accelerator finds the [`nearest_first`].
 //! 6. The [`means`] of the original rows become the codebook. They also show whether the codes were fine enough.
 //!
 //! # The same bytes everywhere
@@ -21,6 +21,7 @@ mod full_round;
 mod hartigan;
 mod leading;
 mod means;
+mod nearest_first;
 mod options;
 mod points;
 mod pools;
@@ -36,6 +37,7 @@ pub use options::{LloydReason, LocalKMeans, LocalKMeansOptions};
 use self::points::{CodedPoints, Points};
 use self::training::{ROUNDS, Schedule};
 use super::fit::weight_of;
+use super::offload::Offload;
 use super::{KMeans, KMeansFitOptions, KMeansJob};
 use crate::coding::canonical::Codes;
 use crate::platform::cpu_level::CpuLevel;
@@ -75,6 +77,7 @@ pub(crate) struct LocalJob<'a> {
     pub(crate) rows: SearchRows<'a>,
     pub(crate) options: &'a KMeansFitOptions<'a>,
     pub(crate) local: LocalKMeansOptions,
+    pub(crate) offload: &'a dyn Offload,
 }
 
 impl LocalJob<'_> {
@@ -130,7 +133,7 @@ impl LocalJob<'_> {
         let KMeansFitOptions { k, metric, .. } = *self.options;
         let coded = CodedPoints::new(points, self.cancellation)?;
         self.cancellation.advance(schedule.round_units);
-        let trained = training::train(&coded, k, schedule, seed)?;
+        let trained = training::train(&coded, k, schedule, seed, self.offload)?;
         drop(coded);
 
         let means = means::of_clusters(points, &trained.labels, k, self.cancellation)?;
@@ -168,7 +171,7 @@ impl LocalJob<'_> {
             book.metric(),
             Some(book.view()),
         )?;
-        let found = job.predict_from(&trained.assignments)?;
+        let found = job.offering_to(self.offload).predict_from(&trained.assignments)?;
 
         trained.inertia = self.inertia_of(0..self.rows.rows(), &found.squared_distances);
         trained.assignments = found.assignments;

@@ -9,6 +9,7 @@ use super::points::CodedPoints;
 use super::pools::Pools;
 use super::{shortlist, swaps, tree};
 use crate::coding::canonical::Encoder;
+use crate::kmeans::offload::Offload;
 use crate::types::KernelError;
 use crate::types::helpers::seed::Seed;
 
@@ -46,6 +47,7 @@ pub(super) fn train(
     k: usize,
     schedule: Schedule,
     seed: Seed,
+    offload: &dyn Offload,
 ) -> Result<Trained, KernelError> {
     let clusters = tree::first_clusters(points, k, seed.part(0));
     points.cancellation.check()?;
@@ -57,6 +59,7 @@ pub(super) fn train(
         centroids: Centroids::zeroed(k, points.dim()),
         pools: Pools::new(k),
         schedule,
+        offload,
         round: 0,
         rounds: ROUNDS.min(schedule.max_rounds),
         inertia: f64::INFINITY,
@@ -75,6 +78,7 @@ struct Training<'a> {
     centroids: Centroids,
     pools: Pools,
     schedule: Schedule,
+    offload: &'a dyn Offload,
     /// The rounds that are done, and those that are planned.
     round: usize,
     rounds: usize,
@@ -144,7 +148,7 @@ impl Training<'_> {
             let full_round = FullRound::new(self.points, &self.centroids);
             if full_round.is_needed(&self.clusters) {
                 self.schedule.full_round = false;
-                return full_round.reassign(&mut self.clusters);
+                return full_round.reassign(&mut self.clusters, self.offload);
             }
         }
         shortlist::reassign(self.points, &mut self.clusters, &self.centroids, &self.pools, self.round)
