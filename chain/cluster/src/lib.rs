@@ -58,5 +58,5 @@ pub use raft::{
     check_export, check_export_at, migrate, restore, restore_at, restore_backup,
 };
 #[doc(hidden)]
-pub use raft::{check_replica, replace_lost_replica};
+pub use raft::{check_replica, mark_entries_as_lost};
 pub use tensor_chain::replicated::NODE_VERSION;

@@ -165,6 +165,9 @@ impl From<LedgerError> for Failure {
                               (the nodes' admin token: TENSORCHAIN_ADMIN_TOKEN)";
                 Self::new(exit, format!("{refused}; {remedy}"))
             }
+            Some(refused @ Refused::OtherUser) => {
+                Self::new(exit, format!("{refused}; give it with --token-file or TENSORCHAIN_TOKEN"))
+            }
             Some(Refused::Forbidden { needs }) => {
                 let remedy =
                     format!("an admin creates one with `tensorchain token create NAME --role {needs}`");

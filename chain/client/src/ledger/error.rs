@@ -138,9 +138,15 @@ impl From<ClientError> for LedgerError {
 fn of_cluster(error: &ClientError) -> Kind {
     use Problem as P;
     match (error, error.refused()) {
-        (_, Some(Refused::Unauthenticated | Refused::Forbidden { .. } | Refused::OutOfScope { .. })) => {
-            Kind::Denied
-        }
+        (
+            _,
+            Some(
+                Refused::Unauthenticated
+                | Refused::OtherUser
+                | Refused::Forbidden { .. }
+                | Refused::OutOfScope { .. },
+            ),
+        ) => Kind::Denied,
         (_, Some(Refused::Aborted { .. } | Refused::AdditionConflict { .. })) => Kind::Conflict,
         (ClientError::Refused { problem, .. }, _) => match problem {
             P::KeyConflict { .. } | P::DeltaConflict { .. } | P::BeginOutOfRange { .. } => Kind::Conflict,

@@ -43,6 +43,9 @@ pub struct Status {
     pub finalized: Option<Finalized>,
     /// All members, sorted by node id.
     pub members: Vec<Member>,
+    /// True while it has asked to join a cluster and knows no members yet. Omitted otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub joining: bool,
     /// Number of leadership transfers it started because its disk was slow or full.
     #[serde(default)]
     pub handovers: u64,

@@ -20,6 +20,12 @@ pub enum Refused {
     /// The bearer token is missing, unknown or revoked.
     #[error("the token is missing, wrong or revoked")]
     Unauthenticated,
+    /// The request has no token, and does not come from the node's own user or from root.
+    #[error(
+        "without a token, this node serves only its own user and root, and only on Linux: send the node's admin \
+         token, or one that an admin has made with `tensorchain token create NAME --role write`"
+    )]
+    OtherUser,
     /// The token's role does not allow the request.
     #[error("the request needs a token with the role {needs}")]
     Forbidden {
@@ -145,7 +151,7 @@ impl Refused {
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
-            Self::Unauthenticated => 401,
+            Self::Unauthenticated | Self::OtherUser => 401,
             Self::Forbidden { .. } | Self::OutOfScope { .. } => 403,
             Self::NoCodebook | Self::NoSuchRule | Self::NoSuchCrdt | Self::NoCollection { .. } => 404,
             Self::Pruned { .. } => 410,
@@ -165,7 +171,7 @@ impl Refused {
     pub fn nearest(&self) -> Problem {
         let reason = self.to_string();
         let what = match self {
-            Self::Unauthenticated => return Problem::Unauthorized,
+            Self::Unauthenticated | Self::OtherUser => return Problem::Unauthorized,
             Self::Fetching { .. } => return Problem::Busy,
             Self::PreconditionFailed
             | Self::ContractViolated { .. }
@@ -234,6 +240,7 @@ mod tests {
     fn every_cause_arrives_beside_its_nearest_problem() {
         for refused in [
             Refused::Unauthenticated,
+            Refused::OtherUser,
             Refused::Forbidden { needs: "admin".to_owned() },
             Refused::PreconditionFailed,
             Refused::NotAVector,

@@ -114,13 +114,26 @@ impl WriteBatch {
     ///
     /// # Errors
     /// The first value that is invalid or out of range, as the API reports it.
-    pub fn into_changeset(self) -> Result<Changeset, Problem> {
-        let Self { begin_height, reads, ops, embedding } = self;
+    pub fn into_changeset(mut self) -> Result<Changeset, Problem> {
+        let ops = std::mem::take(&mut self.ops);
+        self.into_changeset_of(ops.into_iter().map(WriteOperation::into_step))
+    }
+
+    /// Like [`into_changeset`](Self::into_changeset), with these steps in the place of its operations.
+    ///
+    /// # Errors
+    /// The same, or that of a step.
+    #[doc(hidden)]
+    pub fn into_changeset_of(
+        self,
+        steps: impl Iterator<Item = Result<Step, Problem>>,
+    ) -> Result<Changeset, Problem> {
+        let Self { begin_height, reads, embedding, .. } = self;
         if begin_height.is_none() && !reads.is_empty() {
             let reason = "needs begin_height, the height at which the keys were read".to_owned();
             return Err(Problem::InvalidRequest { what: "reads".to_owned(), reason });
         }
-        let steps = ops.into_iter().map(WriteOperation::into_step).collect::<Result<_, _>>()?;
+        let steps = steps.collect::<Result<_, _>>()?;
         let delta = embedding.map(fixed_point).transpose()?;
         Changeset::from_steps(begin_height.map(Height), reads.into_iter().collect(), steps, delta)
             .map_err(failed)

@@ -9,7 +9,7 @@ use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::replicated::SnapshotHeader;
 
 use crate::raft::error::ReplicaError;
-use crate::raft::log::check as log;
+use crate::raft::log::{check as log, owner};
 use crate::raft::runtime::marker::Marker;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::types::Payload;
@@ -37,6 +37,7 @@ fn check_files(dir: &Path, blocks: Option<&DirAudit>) -> Result<Option<&'static 
     let reached = own_snapshot_index(&snapshots).map_err(ReplicaError::Snapshot)?;
 
     let log_dir = dir.join("raft");
+    blocks.map_or(Ok(()), |blocks| owner::check(&log_dir, blocks.chain)).map_err(ReplicaError::Log)?;
     let mut has_tip_entry = false;
     let log = log::read(&log_dir, |entry| {
         if let Payload::Normal(command) = entry

@@ -37,7 +37,7 @@ pub use config::{ReplicaConfig, Timing};
 pub use error::ReplicaError;
 pub use replica::Replica;
 pub use replica::genesis::InitError;
-pub use replica::open::replace_lost_replica;
+pub use replica::open::mark_entries_as_lost;
 pub use replica::restore::{
     RestoreError, Restored, check_export, check_export_at, migrate, restore, restore_at, restore_backup,
 };

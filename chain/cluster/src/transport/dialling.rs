@@ -162,6 +162,14 @@ fn pause(config: &TransportConfig, failures: u32) -> Duration {
     doubled.mul_f64(part)
 }
 
+/// Whether something at the peer's address proves that it has the peer's key, even if it then refuses this node.
+pub(super) async fn responds(context: &Context, to: &Peer) -> bool {
+    match shake_hands(context, to, Channel::Urgent).await {
+        Ok(_) | Err(DialError::Refused { .. }) => true,
+        Err(error) => error.is_denial(),
+    }
+}
+
 async fn shake_hands(
     context: &Context,
     to: &Peer,

@@ -90,6 +90,16 @@ impl Transport {
         Ok(())
     }
 
+    /// Whether a process with this node's own key listens at an address.
+    pub async fn has_twin_at(&self, peer_address: &str) -> bool {
+        let twin = Peer {
+            node: self.context.node,
+            peer_address: peer_address.to_owned(),
+            http_address: String::new(),
+        };
+        dialling::responds(&self.context, &twin).await
+    }
+
     /// Closes all connections once queued frames are sent or the grace period has expired.
     pub async fn shutdown(&self) {
         self.context.closing.cancel();

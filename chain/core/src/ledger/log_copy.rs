@@ -16,6 +16,7 @@ use crate::model::genesis::ChainParams;
 use crate::primitives::atomic_io::create_private_dir;
 use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
+use crate::primitives::private_files::restrict;
 use crate::storage::error::StoreError;
 use crate::storage::log::records::{Records, first_record, record_of};
 use crate::storage::log::segments::{remove_below, write_segments};
@@ -97,6 +98,7 @@ impl LogCopy {
     pub(crate) fn extend(&self, base: Height, source: &Source<'_>) -> Result<(), ChainError> {
         let &Source { params, from, end, .. } = source;
         create_private_dir(&self.dir).map_err(|error| LogError::atomic(&self.dir, error))?;
+        self.restrict_files();
         source.base.as_ref().map(base::check).transpose()?;
         let chain = ChainParams::from_bytes(params).map_err(StoreError::Params)?;
         self.check_ancestry(source)?;
@@ -122,6 +124,16 @@ impl LogCopy {
             Ok(Some(frame))
         };
         self.merge(params, std::iter::from_fn(|| checked().transpose()))
+    }
+
+    /// Closes the blocks and bases that are here already to other users. The folder may hold other files too.
+    fn restrict_files(&self) {
+        for entry in std::fs::read_dir(&self.dir).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if name.starts_with("base-") || name.starts_with("blocks") && name.ends_with(".log") {
+                restrict(&entry.path());
+            }
+        }
     }
 
     /// Checks that the source has the last sound block of the folder, and therefore all before it. Only then may its

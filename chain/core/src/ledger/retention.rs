@@ -3,7 +3,7 @@
 //! Renaming the base into place is the commit point. Earlier steps can be discarded and later ones repeated, so a crash
 //! at any point loses nothing.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -13,6 +13,7 @@ use crate::error::ChainError;
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 use crate::primitives::platform;
+use crate::primitives::private_files::create_data_file;
 use crate::storage::dir::{DELTA_BLOCKS_FORMAT, SEGMENTS_FORMAT};
 use crate::storage::index::{IndexOp, Keyspace};
 use crate::storage::log::base::{Unsigned, write_signed};
@@ -46,7 +47,7 @@ impl Ledger {
     ) -> Result<Arc<Base>, ChainError> {
         let failed = |error| LogError::io(path, error);
         let write = || {
-            let mut file = BufWriter::with_capacity(1 << 18, File::create(path).map_err(failed)?);
+            let mut file = BufWriter::with_capacity(1 << 18, create_data_file(path).map_err(failed)?);
             let (unsigned, _) = base::write(&self.store, spec, &mut file)?;
             write_signed(&mut file, unsigned, &sign(unsigned)?)
                 .and_then(|()| file.flush())

@@ -12,6 +12,9 @@ use tensor_kernels::internal::files::sync_file;
 use uuid::Uuid;
 
 use super::platform::{self, Directory};
+use super::private_files::file_mode;
+#[doc(hidden)]
+pub use super::private_files::settle_data_dir;
 
 /// Why a file was not written.
 #[derive(Debug, thiserror::Error)]
@@ -102,6 +105,15 @@ impl AtomicWriter {
         Self::with_mode(path.as_ref(), 0o600)
     }
 
+    /// Like [`new`](Self::new), for a file with a chain's data.
+    ///
+    /// # Errors
+    /// See [`AtomicIoError`].
+    #[doc(hidden)]
+    pub fn for_data(path: &Path) -> Result<Self> {
+        Self::with_mode(path, file_mode(path))
+    }
+
     fn with_mode(path: &Path, mode: u32) -> Result<Self> {
         let no_parent = || AtomicIoError::NoParentDir(path.to_owned());
         let name = path.file_name().ok_or_else(no_parent)?;
@@ -111,7 +123,8 @@ impl AtomicWriter {
         };
         create_dirs(dir)?;
         let temporary = dir.join(temporary_name(name));
-        let file = platform::create_file(&temporary, mode)?;
+        let file =
+            platform::with_mode(File::options().write(true).create_new(true), mode).open(&temporary)?;
         Ok(Self {
             file: BufWriter::new(file),
             temporary,
@@ -201,7 +214,7 @@ pub(crate) fn create_private_dir(dir: &Path) -> Result<()> {
     create_dir_with_mode(dir, 0o700)
 }
 
-fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<()> {
+pub(super) fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
@@ -232,7 +245,7 @@ pub fn settle_dir(dir: impl AsRef<Path>) -> Result<()> {
 }
 
 /// The directory in which a directory is.
-fn above(dir: &Path) -> &Path {
+pub(super) fn above(dir: &Path) -> &Path {
     match dir.parent() {
         Some(above) if above != Path::new("") => above,
         _ => Path::new("."),

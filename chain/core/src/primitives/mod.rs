@@ -8,5 +8,6 @@ pub mod ids;
 pub(crate) mod kernels;
 pub mod merkle;
 pub(crate) mod platform;
+pub(crate) mod private_files;
 pub(crate) mod signers;
 mod vector_encoding;

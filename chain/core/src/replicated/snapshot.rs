@@ -36,6 +36,7 @@ use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
+use crate::primitives::private_files::create_data_file;
 use crate::storage::error::StoreError;
 use crate::storage::index::{Entries, IndexOp, Keyspace};
 use crate::storage::log::records::first_record;
@@ -274,7 +275,7 @@ impl ReplicatedChain {
         if file.exists() {
             fs::remove_file(&file)?;
         }
-        fs::write(&file, first_record(params))?;
+        create_data_file(&file)?.write_all(&first_record(params))?;
         OpenOptions::new().write(true).open(file)?.set_len(own_len)?;
         Ok(own_len)
     }

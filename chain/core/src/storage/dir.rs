@@ -25,6 +25,7 @@ use crate::model::changeset::Changeset;
 use crate::primitives::atomic_io::{
     AtomicIoError, atomic_write, create_private_dir, settle_dir, sweep_orphans,
 };
+use crate::primitives::private_files::close_to_others;
 use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 
 /// Name of the file that marks a directory as a chain's data directory and gives its format.
@@ -99,8 +100,8 @@ pub enum DirError {
 }
 
 impl DataDir {
-    /// Opens and locks a data directory, creating it for its owner only (mode 700) if needed. Removes temporary
-    /// files left by a crash.
+    /// Opens and locks a data directory, creating it for its owner only (mode 700) if needed. One that is open to all
+    /// users is made private. Removes temporary files left by a crash.
     ///
     /// # Errors
     /// The directory is locked, has an unknown format or holds unrelated files, or an I/O error occurs.
@@ -127,6 +128,7 @@ impl DataDir {
         if format.is_none() {
             atomic_write(path.join(FORMAT_FILE), format_line(1).as_bytes()).map_err(fail)?;
         }
+        close_to_others(path);
         let removed = sweep_orphans(path).map_err(fail)?;
         if removed > 0 {
             tracing::warn!(dir = %path.display(), removed, "removed temporary files left by a crash");

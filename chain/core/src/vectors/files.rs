@@ -15,6 +15,7 @@ use super::part::{End, Part, Span};
 use crate::primitives::atomic_io::atomic_write;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
+use crate::primitives::private_files::settle_data_dir;
 
 const MAGIC: &[u8] = b"TCVECTOR";
 const VERSION: u32 = 2;
@@ -80,7 +81,7 @@ impl Files {
 
     /// Writes a part and replaces its dense rows by a mapping of their file. Long terms of its columns stay in theirs.
     pub(super) fn save(&self, part: &mut Part) -> Result<(), Failure> {
-        fs::create_dir_all(&self.dir)?;
+        settle_data_dir(&self.dir)?;
         let (mut rows_header, path) = (Vec::new(), self.path(part.span, ROWS));
         if part.dense.is_empty() {
             // The same span may have had rows before.

@@ -2,8 +2,12 @@
 
 use std::path::Path;
 
+use crate::ChainId;
+use crate::model::genesis::ChainParams;
+use crate::primitives::encoding::Decode;
 use crate::storage::error::StoreError;
 use crate::storage::index::DiskIndex;
+use crate::storage::log::LogReader;
 use crate::storage::log::records::{Records, first_record};
 use crate::storage::{dir, quarantine};
 
@@ -32,6 +36,13 @@ pub fn check_genesis(path: &Path) -> Result<(), StoreError> {
         Records::of_segments(path)?.read(first_record(&base.params).len() as u64)?;
     }
     Ok(())
+}
+
+/// The chain whose blocks a directory holds, unless it has none or they are too damaged to say.
+#[must_use]
+pub fn stored_chain(path: &Path) -> Option<ChainId> {
+    let log = LogReader::open_read_only(path).ok()?;
+    ChainParams::from_bytes(log.params()).ok().map(|params| params.chain_id)
 }
 
 /// Reads all tables of the index, which opening does not.

@@ -14,7 +14,7 @@ pub(super) const REPLICATION: u8 = 0;
 /// Longest error message that is accepted from another node, in characters.
 const MAX_REASON_CHARS: usize = 500;
 
-/// A step of a checkpoint or a drain.
+/// A step of a checkpoint, a drain or the filling of a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Request {
     /// Asks only whether the node serves these requests.
@@ -35,6 +35,8 @@ pub(super) enum Request {
     Resume,
     /// Asks whether the node knows of exactly the members with this digest.
     ConfirmMembers(Hash),
+    /// Asks whether the node's store is its own, or has been filled from such a store.
+    ConfirmFilled,
 }
 
 impl Request {
@@ -56,6 +58,7 @@ impl Encode for Request {
             Self::Drain => 7,
             Self::Resume => 8,
             Self::ConfirmMembers(_) => 9,
+            Self::ConfirmFilled => 10,
         });
         match self {
             Self::Acknowledge(checkpoint) | Self::Adopt(checkpoint) => checkpoint.encode(writer),
@@ -77,6 +80,7 @@ impl Decode for Request {
             7 => Self::Drain,
             8 => Self::Resume,
             9 => Self::ConfirmMembers(reader.array()?),
+            10 => Self::ConfirmFilled,
             got => return Err(DecodeError::UnknownTag { what: "gossip request", got }),
         })
     }
@@ -157,7 +161,7 @@ mod tests {
         store.propose()
     }
 
-    fn requests() -> [Request; 9] {
+    fn requests() -> [Request; 10] {
         use Request::*;
         [
             Ping,
@@ -169,6 +173,7 @@ mod tests {
             Drain,
             Resume,
             ConfirmMembers([5; 32]),
+            ConfirmFilled,
         ]
     }
 
@@ -204,7 +209,7 @@ mod tests {
 
         #[test]
         fn damaged_messages_decode_within_an_allocation_bound(
-            which in 0..15_usize,
+            which in 0..16_usize,
             at: prop::sample::Index,
             noise in prop::collection::vec(any::<u8>(), 0..40),
         ) {

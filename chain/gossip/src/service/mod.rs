@@ -37,6 +37,7 @@ mod config;
 mod detector;
 mod drain;
 mod error;
+mod filling;
 mod memory;
 mod messages;
 mod reads;
@@ -181,19 +182,6 @@ impl Gossip {
         shared.tasks.spawn(checkpoint::run(Arc::clone(&shared)));
         let owner = StopOnDrop::new(Arc::clone(&shared), |shared| shared.tasks.stop());
         Ok(Self { shared, _owner: Arc::new(owner) })
-    }
-
-    /// Declares that the store replaces a lost one. `on_filled` is called once it has all that some peer has.
-    #[doc(hidden)]
-    pub fn await_filling(&self, on_filled: impl FnOnce() + Send + 'static) {
-        *lock(&self.shared.on_filled) = Some(Box::new(on_filled));
-    }
-
-    /// Whether the store replaces a lost one, and no peer has filled it yet.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_unfilled(&self) -> bool {
-        lock(&self.shared.on_filled).is_some()
     }
 
     /// Refuses further writes, pushes those that are queued, tells the others that this node has left, and waits for

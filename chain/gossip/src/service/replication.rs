@@ -36,7 +36,6 @@ pub(super) async fn repair(shared: Arc<Shared>) {
         timer.tick().await;
         let walks = shared.blocking(|shared| {
             shared.refresh_codebook();
-            shared.report_if_filled();
             shared.replicator.walks(&shared.store)
         });
         for call in walks.await.unwrap_or_default() {
@@ -56,14 +55,6 @@ impl Shared {
             self.replicator.set_basis(known.as_ref().map(|(_, basis)| Arc::clone(basis)));
         }
         known.as_ref().map(|(_, basis)| Arc::clone(basis))
-    }
-
-    /// After a whole walk, each side has all that the other had.
-    fn report_if_filled(&self) {
-        let on_filled = lock(&self.on_filled).take_if(|_| self.replicator.statistics().walks_completed > 0);
-        if let Some(on_filled) = on_filled {
-            on_filled();
-        }
     }
 
     async fn pushes(self: &Arc<Self>) -> Vec<Call> {

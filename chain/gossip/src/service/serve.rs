@@ -98,6 +98,7 @@ impl Shared {
             Request::Drain => self.start_draining().await?,
             Request::Resume => self.stop_draining().await?,
             Request::ConfirmMembers(digest) => self.confirm_members(digest)?,
+            Request::ConfirmFilled => self.confirm_filled()?,
         }
         Ok(())
     }
@@ -115,7 +116,9 @@ impl Shared {
     pub(super) async fn request(&self, node: NodeId, request: Request) -> Outcome {
         let usual = self.config.request_timeout;
         let limit = match request {
-            Request::Ping | Request::Release | Request::Resume => usual.min(QUICK_TIMEOUT),
+            Request::Ping | Request::Release | Request::Resume | Request::ConfirmFilled => {
+                usual.min(QUICK_TIMEOUT)
+            }
             Request::Coordinate => usual * CHECKPOINT_TIMEOUTS,
             _ => usual,
         };

@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans};
+use tensor_chain::atomic_io::{AtomicWriter, settle_data_dir, sweep_orphans};
 use tensor_chain::log::HeldFile;
 
 use super::{StoreError, frames};
@@ -23,7 +23,7 @@ pub(super) struct Directory {
 impl Directory {
     /// Creates `dir` if needed, locks it, and removes what an interrupted rewrite left.
     pub(super) fn lock(dir: &Path) -> Result<Self, StoreError> {
-        settle_dir(dir).map_err(StoreError::io(dir))?;
+        settle_data_dir(dir).map_err(StoreError::io(dir))?;
         let lock = File::open(dir).map_err(StoreError::io(dir))?;
         match lock.try_lock() {
             Ok(()) => {}
@@ -36,7 +36,7 @@ impl Directory {
 
     /// Atomically replaces the file.
     pub(super) fn replace(&self, image: &[u8]) -> Result<(), StoreError> {
-        let mut writer = AtomicWriter::new(&self.file).map_err(StoreError::io(&self.file))?;
+        let mut writer = AtomicWriter::for_data(&self.file).map_err(StoreError::io(&self.file))?;
         writer.write_all(image).map_err(StoreError::io(&self.file))?;
         writer.commit().map_err(StoreError::io(&self.file))
     }

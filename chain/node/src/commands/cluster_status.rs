@@ -45,7 +45,7 @@ fn is_led(status: &wire::Status) -> bool {
 }
 
 /// Whether a check has found anything, whatever its thresholds.
-fn fails(status: &wire::Status, name: &str) -> bool {
+pub(super) fn fails(status: &wire::Status, name: &str) -> bool {
     status.health.checks.iter().any(|check| check.name == name && check.value > 0.0)
 }
 
@@ -186,6 +186,11 @@ impl fmt::Display for ClusterStatus {
             write!(f, "{endpoint}: ")?;
             match said {
                 Said::Error(error) => writeln!(f, "{error}")?,
+                Said::Status(status) if status.joining => writeln!(
+                    f,
+                    "node {:.12} is joining a cluster: it waits for the members that its ticket names",
+                    status.node
+                )?,
                 Said::Status(status) if status.members.is_empty() => {
                     let way = match self.members.is_empty() {
                         true => "`tensorchain cluster init` creates one",
@@ -214,10 +219,14 @@ impl fmt::Display for ClusterStatus {
         } else if let Some(outage) = &self.no_quorum {
             write!(f, "{outage}")?;
         } else if statuses(&self.members).iter().any(|status| fails(status, SHARDS_WITHOUT_LEADER_CHECK)) {
+            let remedy = match statuses(&self.members).len() < self.members.len() {
+                true => "restart the nodes that are down",
+                false => "stop the nodes that have lost its entries, put its folders back, start them again",
+            };
             writeln!(
                 f,
-                "a shard may have no quorum: restart the nodes that are down, and replace no node until \
-                 `tensorchain shards` shows a leader for each"
+                "a shard may have no quorum: {remedy}, and replace no node until `tensorchain shards` shows a \
+                 leader for each"
             )?;
         }
         Ok(())
@@ -298,11 +307,28 @@ pub(super) fn run(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
         // That says nothing about the cluster, so fail like any other command, with the remedy.
         ledger.ask(|client| client.status())?;
     }
+    let answers = found.endpoints.iter().filter_map(|asked| Some((&*asked.endpoint, asked.said.status()?)));
+    check_one_cluster(&Vec::from_iter(answers))?;
     output::answer(config.output, &found)?;
     match found.health.exit() {
         Exit::Ok => Ok(()),
         exit => Err(Failure::silent(exit)),
     }
+}
+
+/// Fails if two endpoints have no member in common. A client would write to one of them and read from the other.
+pub(super) fn check_one_cluster(answers: &[(&str, &wire::Status)]) -> Result<(), Failure> {
+    let members = || answers.iter().filter(|(_, status)| !status.members.is_empty());
+    for ((one, first), (other, second)) in members().flat_map(|one| members().map(move |other| (one, other)))
+    {
+        let is_in_second = |node: &str| second.members.iter().any(|member| member.node == node);
+        if !first.members.iter().any(|member| is_in_second(&member.node)) {
+            let message =
+                format!("{one} and {other} belong to different clusters: name the nodes of only one");
+            return Err(Failure::new(Exit::BadConfig, message));
+        }
+    }
+    Ok(())
 }
 
 /// The members' reports, and what follows from comparing them.

@@ -10,6 +10,7 @@ use tensor_server::monitor::{
 };
 use tensor_tools::output;
 
+use super::cluster_status::check_one_cluster;
 use super::{cluster, source};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -40,6 +41,7 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
         false => ONCE,
     };
     let began = Instant::now();
+    let mut statuses = Vec::new();
     for endpoint in &endpoints {
         let left = timeout.saturating_sub(began.elapsed());
         let timeouts = ClientConfig { attempt_timeout: ONCE, deadline: left };
@@ -47,7 +49,17 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
         ledger
             .ask(|client| client.ready(!args.no_leader))
             .map_err(|error| not_ready(&ledger, args.wait, error))?;
+        if endpoints.len() > 1 {
+            // Readiness needs no token, and the status may.
+            let timeouts = ClientConfig { attempt_timeout: ONCE, deadline: ONCE };
+            let ledger = source::connect(config, std::slice::from_ref(endpoint), timeouts)?;
+            statuses.extend(ledger.ask(|client| client.status()).ok().map(|status| (endpoint, status)));
+        }
     }
+    check_one_cluster(&Vec::from_iter(
+        statuses.iter().map(|(endpoint, status)| (endpoint.as_str(), status)),
+    ))?;
+
     let lines: String = endpoints.iter().map(|endpoint| format!("{endpoint} is ready\n")).collect();
     Ok(output::field(config.output, "ready", endpoints, lines)?)
 }

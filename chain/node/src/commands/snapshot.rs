@@ -215,6 +215,9 @@ fn add_to_folder(config: &Config, folder: &BackupFolder<'_>, wanted: Wanted) -> 
         }
         let _progress = Progress::spinner(&config.local(), "verifying");
         let snapshot = SnapshotFile::open(&download.path)?;
+        if node.lacks_crdt_keys {
+            backup_folder::mark_as_partial(file)?;
+        }
         let tip = folder.add(&snapshot, file)?;
         Ok(Saved::of(&snapshot, file, tip.height, tip.hash)?)
     })
@@ -239,27 +242,54 @@ fn save(config: &Config, file: &Path, wanted: Wanted) -> Result<Saved, Failure> 
                 let message = message.replace(&download.path.display().to_string(), "the download");
                 Failure::new(failure.exit(), format!("{message}; {} was not written", file.display()))
             })?;
-        keep_other_chain(file, chain)?;
         let saved = Saved::of(&snapshot, file, report.height, report.tip_hash)?;
-        if !saved.missing.is_empty() && backup_folder::is_complete(file) {
-            let why = "was not replaced: it has history that no node can give now. Save to another file";
-            return Err(Failure::new(Exit::Failed, format!("{} {why}", file.display())).into());
+        if let Some(earlier) = file.is_file().then(|| SnapshotFile::open(file).ok()).flatten() {
+            keep_if_richer(&earlier, &snapshot, chain, node.lacks_crdt_keys)?;
         }
         download.writer.commit().map_err(|error| Failure::of_file(file, &error))?;
         Ok(saved)
     })
 }
 
-/// A wrong endpoint, or a cluster that was created anew, must not cost the only copy of another chain.
-fn keep_other_chain(file: &Path, chain: ChainId) -> Result<(), Failure> {
-    let earlier = file.is_file().then(|| SnapshotFile::open(file).ok()?.chain()).flatten();
-    let Some(other) = earlier.filter(|earlier| *earlier != chain) else { return Ok(()) };
-    let message = format!(
-        "{} was not replaced: it is a backup of another chain, {other}, and the cluster has {chain}. Check --endpoint, \
-         save to another file, or move this one away",
-        file.display()
-    );
-    Err(Failure::new(Exit::Failed, message))
+/// Refuses to replace a backup that has something which the new one lacks.
+fn keep_if_richer(
+    earlier: &SnapshotFile<'_>,
+    new: &SnapshotFile<'_>,
+    chain: ChainId,
+    lacks_crdt_keys: bool,
+) -> Result<(), Failure> {
+    let keep = |why: String| {
+        let remedy = "save to another file, or move this one away";
+        Err(Failure::new(
+            Exit::Failed,
+            format!("{} was not replaced: {why}; {remedy}", earlier.path.display()),
+        ))
+    };
+    if let Some(other) = earlier.chain().filter(|other| *other != chain) {
+        return keep(format!(
+            "it is a backup of another chain, {other}, and the cluster has {chain}. Check --endpoint"
+        ));
+    }
+
+    // A file that is too damaged to name its tips is of no use.
+    let new_tips = backup_folder::tips(new)?;
+    for (shard, tip) in backup_folder::tips(earlier).unwrap_or_default() {
+        let Some(new_tip) = new_tips.get(&shard) else { continue };
+        if new_tip.height < tip.height || new_tip.height == tip.height && new_tip.hash != tip.hash {
+            return keep(format!(
+                "it has block {} of shard {shard}, which the node lacks, as after a start from an earlier copy",
+                tip.height
+            ));
+        }
+    }
+
+    if !Missing::in_snapshot(new)?.is_empty() && backup_folder::is_complete(earlier.path) {
+        return keep("it has history that no node can give now".to_owned());
+    }
+    if lacks_crdt_keys && !earlier.store.keys().is_none() {
+        return keep("it has CRDT keys that no node can give now".to_owned());
+    }
+    Ok(())
 }
 
 /// Verifies every part of a file as `verify` does, and returns the audit of shard 0.
@@ -284,6 +314,11 @@ fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<()
     let (restored, cluster) =
         runtime.block_on(restore_from(&snapshot, &config.data_dir, kernels, addresses))?;
     Missing::in_snapshot(&snapshot)?.iter().for_each(|missing| missing.warn(config));
+    if backup_folder::is_marked_as_partial(&chosen.path) {
+        let warning =
+            "this backup was saved by a node that had lost its CRDT store; an older one may have more keys";
+        notice::warning(&config.local(), format_args!("{warning}"));
+    }
     let answer = RestoredNode {
         data_dir: &config.data_dir,
         node: restored.node.to_string(),

@@ -11,14 +11,15 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use tensor_chain::dir::{DataDir, DirError};
+use tensor_chain::encoding::Decode;
 use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::replicated::two_phase::{Ended, Outcome};
 use tensor_chain::verdict::{AbortCause, Refusal};
 use tensor_chain::{ChainConfig, Height, Identity, StoreError, StoreOptions, TensorStore};
 use tensor_kernels::Kernels;
-use tensor_shards::groups::{shard_dir, shards_in};
-use tensor_shards::map::{ROOT, ShardId, shard_of};
+use tensor_shards::groups::{shard_dir, shards_in, unrecorded_shards};
+use tensor_shards::map::{ROOT, ShardId, ShardMap, shard_of};
 
 use crate::exit::{Exit, Failure};
 use crate::node::{in_shard, stored_ids};
@@ -167,9 +168,24 @@ pub(super) fn compare(holders: &Holders, kernels: &Kernels) -> Result<Outcomes, 
         };
         chains.insert(shard, open().map_err(|failure| in_shard(shard, &failure))?);
     }
-    let outcomes = compare_open(&chains);
+    let outcomes = check_held(holders, &chains[&ROOT]).and_then(|()| compare_open(&chains));
     chains.values().try_for_each(ReplicatedChain::close)?;
     outcomes
+}
+
+/// Fails if a directory without an inventory lacks a shard that the map gives to its node.
+fn check_held(holders: &Holders, root: &ReplicatedChain) -> Result<(), Failure> {
+    let Some(Ok(map)) = root.shard_map().map(|(_, bytes)| ShardMap::from_bytes(&bytes)) else {
+        return Ok(());
+    };
+    let data = &holders[&ROOT];
+    let held = unrecorded_shards(data, &map, stored_ids(data)?.1);
+    match held.into_iter().find(|shard| !holders.contains_key(shard)) {
+        Some(shard) => {
+            Err(Failure::new(Exit::Corruption, format!("{} is missing", shard_dir(data, shard).display())))
+        }
+        None => Ok(()),
+    }
 }
 
 fn compare_open(chains: &BTreeMap<ShardId, ReplicatedChain>) -> Result<Outcomes, Failure> {

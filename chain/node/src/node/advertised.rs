@@ -9,8 +9,39 @@ use std::path::{Path, PathBuf};
 use tensor_chain::atomic_io::atomic_write;
 use tensor_cluster::Replica;
 use tensor_cluster::api::Peer;
+use tensor_cluster::transport::Transport;
+
+use super::lost_files::has_seen_members;
+use crate::exit::{Exit, Failure};
 
 const FILE_NAME: &str = "ADDRESSES";
+
+/// Whether a node has ever started in a directory.
+pub(crate) fn has_run(dir: &Path) -> bool {
+    dir.join(FILE_NAME).exists()
+}
+
+/// Refuses a move while the member still responds where it was. This directory is then a copy, and the others would take
+/// it for the member.
+pub(super) async fn refuse_copy(
+    dir: &Path,
+    peer_address: &str,
+    transport: &Transport,
+) -> Result<(), Failure> {
+    let last = fs::read_to_string(dir.join(FILE_NAME)).unwrap_or_default();
+    let Some((last, _)) = last.split_once(' ').filter(|(last, _)| *last != peer_address) else {
+        return Ok(());
+    };
+    if !has_seen_members(dir) || !transport.has_twin_at(last).await {
+        return Ok(());
+    }
+    let message = format!(
+        "{} is a copy of a member that is still running at {last}. To move that member, stop it first. For a trial \
+         beside its cluster, use `snapshot save` and `snapshot restore`",
+        dir.display()
+    );
+    Err(Failure::new(Exit::BadConfig, message))
+}
 
 /// The addresses that this node advertises, and whether they are new.
 #[derive(Debug, Clone)]

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! <time>.snapshot        one backup: a snapshot file without its blocks and its base
+//! <time>.partial         an empty file, if the node that gave that backup had lost its CRDT store
 //! blocks*.log, base-*    those of shard 0, for all backups
 //! shards/N/              those of the other shards
 //! ARCHIVE                an empty file, if `prune --archive` has added to the folder
@@ -31,6 +32,7 @@ use super::snapshot_check::check_state;
 use crate::exit::{Exit, Failure};
 
 const EXTENSION: &str = "snapshot";
+const PARTIAL_EXTENSION: &str = "partial";
 const ARCHIVE_MARK: &str = "ARCHIVE";
 
 /// A folder that this process alone changes.
@@ -209,7 +211,17 @@ impl<'p> BackupFolder<'p> {
                        node has fetched it, or once it has been pruned";
             return Err(Failure::new(Exit::Failed, why));
         }
-        old.iter().try_for_each(|backup| fs::remove_file(backup).map_err(|error| failed(backup, error)))?;
+        let are_all_partial = |backups: &[PathBuf]| backups.iter().all(|backup| is_marked_as_partial(backup));
+        if are_all_partial(kept) && !are_all_partial(old) {
+            let why = "nothing was removed, because only the older backups have the whole CRDT store. Save again once \
+                       a node has copied it";
+            return Err(Failure::new(Exit::Failed, why));
+        }
+
+        let marks = old.iter().map(|backup| backup.with_extension(PARTIAL_EXTENSION));
+        for file in old.iter().cloned().chain(marks.filter(|mark| mark.exists())) {
+            fs::remove_file(&file).map_err(|error| failed(&file, error))?;
+        }
         sync_dir(self.dir).map_err(|error| Failure::of_file(self.dir, &error))?;
         for (shard, base) in bases {
             self.log(shard).forget_below(base)?;
@@ -260,6 +272,21 @@ pub(crate) fn missing_heights(file: &SnapshotFile<'_>) -> Result<Vec<(ShardId, R
 /// Whether a file is a snapshot that was saved with the whole history from its horizon on.
 pub(crate) fn is_complete(file: &Path) -> bool {
     SnapshotFile::open(file).and_then(|file| missing_heights(&file)).is_ok_and(|missing| missing.is_empty())
+}
+
+/// Records that a backup of a folder, which is about to be written, may lack CRDT keys.
+pub(crate) fn mark_as_partial(backup: &Path) -> Result<(), Failure> {
+    let mark = backup.with_extension(PARTIAL_EXTENSION);
+    atomic_write(&mark, &[]).map_err(|error| Failure::of_file(&mark, &error))
+}
+
+pub(crate) fn is_marked_as_partial(backup: &Path) -> bool {
+    backup.with_extension(PARTIAL_EXTENSION).exists()
+}
+
+/// The last block of each shard in a snapshot file.
+pub(crate) fn tips(file: &SnapshotFile<'_>) -> Result<BTreeMap<ShardId, SnapshotTip>, Failure> {
+    Ok(exports(file)?.into_iter().map(|export| (export.shard, export.tip)).collect())
 }
 
 /// The backups of a folder, oldest first.

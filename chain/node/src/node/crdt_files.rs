@@ -6,49 +6,58 @@ use std::io::{self, ErrorKind, Seek};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use tensor_chain::ChainId;
 use tensor_cluster::RestoreError;
-use tensor_cluster::inventory::{Inventory, Item};
+use tensor_cluster::inventory::{Finding, Inventory, Item, Mark};
 use tensor_gossip::service::Gossip;
 use tensor_gossip::store::{self, Store, StoreError};
 
 use crate::exit::{self, Exit, Failure};
 use crate::node::restore::of_snapshot;
-use crate::node::stored_ids;
+use crate::node::{advertised, stored_ids};
 use tensor_server::upstream::crdt_files::read_store;
 use tensor_server::upstream::shard_files::{self, Section};
 
-/// The store's directory within a data directory.
-const DIR_NAME: &str = "crdt";
 /// The store's file within its directory.
 const FILE_NAME: &str = "store.log";
 
-/// Opens or creates the store of a node. One that is lost starts empty only if there are peers to fill it.
-pub(crate) fn open(data_dir: &Path, has_peers: bool) -> Result<Store, Failure> {
+fn store_dir(data_dir: &Path) -> PathBuf {
+    Item::CrdtStore.folder(data_dir)
+}
+
+/// Opens or creates the store of a node. One that is lost or outdated opens only if there are peers to fill it.
+pub(crate) fn open(data_dir: &Path, cluster: ChainId, has_peers: bool) -> Result<Store, Failure> {
     let inventory = Inventory::of(data_dir);
-    if let Some(file) = lost_file(data_dir) {
-        let file = file.display();
+    let finding = examine(data_dir, cluster)?;
+    if let Some(fault) = describe(data_dir, finding) {
+        if matches!(finding, Finding::Foreign(_)) {
+            return Err(Failure::new(Exit::Corruption, fault));
+        }
         if !has_peers {
+            inventory.expect(Item::CrdtStore);
             let message = format!(
-                "{file} is missing, and no other node has the CRDT store: put the file back, or remove {} to go on \
-                 with an empty store",
+                "{fault}, and no other node has the CRDT store: put the right one back, or remove {} to go on \
+                 without its keys",
                 inventory.path(Item::CrdtStore).display()
             );
             return Err(Failure::new(Exit::Corruption, message));
         }
-        tracing::warn!(%file, "the CRDT store is missing: copying it from the peers, without the writes that had not reached them");
-        inventory.add(Item::UnfilledCrdtStore);
+        tracing::warn!(
+            "{fault}: copying the CRDT store from the peers, without the writes that had not reached them"
+        );
+        inventory.set(Mark::UnfilledCrdtStore);
     }
 
-    let store = Store::open(&data_dir.join(DIR_NAME)).map_err(|error| failure(&error))?;
-    inventory.add(Item::CrdtStore);
+    let store = Store::open(&store_dir(data_dir)).map_err(|error| failure(&error))?;
+    inventory.record(Item::CrdtStore, cluster);
     Ok(store)
 }
 
 /// Has a store that replaces a lost one reported until a peer has filled it, also across restarts.
 pub(crate) fn await_filling(data_dir: &Path, gossip: &Gossip) {
     let inventory = Inventory::of(data_dir);
-    if matches!(inventory.contains(Item::UnfilledCrdtStore), Ok(true)) {
-        gossip.await_filling(move || match inventory.remove(Item::UnfilledCrdtStore) {
+    if inventory.has(Mark::UnfilledCrdtStore) {
+        gossip.await_filling(move || match inventory.clear(Mark::UnfilledCrdtStore) {
             Ok(()) => tracing::info!("the CRDT store has been copied from a peer"),
             Err(error) => {
                 tracing::warn!(%error, "cannot record that the CRDT store has been copied from a peer")
@@ -57,16 +66,32 @@ pub(crate) fn await_filling(data_dir: &Path, gossip: &Gossip) {
     }
 }
 
-/// The file of a store that a node has recorded and no longer has. Any other error is reported when it is opened.
-pub(crate) fn lost_file(data_dir: &Path) -> Option<PathBuf> {
-    let file = data_dir.join(DIR_NAME).join(FILE_NAME);
-    let is_recorded = matches!(Inventory::of(data_dir).contains(Item::CrdtStore), Ok(true));
-    (is_recorded && matches!(file.try_exists(), Ok(false))).then_some(file)
+/// Whether a node's directory has the store that the node has used last.
+pub(crate) fn examine(data_dir: &Path, cluster: ChainId) -> Result<Finding, Failure> {
+    let inventory = Inventory::of(data_dir);
+    // Any other error is reported when the file is opened.
+    let has_data = !matches!(store_dir(data_dir).join(FILE_NAME).try_exists(), Ok(false));
+    // Every node that has run has had a store, also before there were inventories.
+    if !has_data && !inventory.exists() && advertised::has_run(data_dir) {
+        return Ok(Finding::Missing);
+    }
+    inventory.examine(Item::CrdtStore, cluster, has_data).map_err(|error| Failure::new(Exit::Failed, error))
+}
+
+/// What is wrong with the store, if anything is.
+pub(crate) fn describe(data_dir: &Path, finding: Finding) -> Option<String> {
+    let dir = store_dir(data_dir);
+    match finding {
+        Finding::Expected => None,
+        Finding::Missing => Some(format!("{} is missing", dir.join(FILE_NAME).display())),
+        Finding::Earlier => Some(format!("{} is not the store that this node has used last", dir.display())),
+        Finding::Foreign(found) => Some(found.describe(data_dir, Item::CrdtStore)),
+    }
 }
 
 /// Whether a data directory has a store, sound or not.
 pub(crate) fn exists_in(data_dir: &Path) -> bool {
-    !matches!(store::export_dir(&data_dir.join(DIR_NAME)), Ok(None))
+    !matches!(store::export_dir(&store_dir(data_dir)), Ok(None))
 }
 
 /// The message and exit code of a store's error.
@@ -90,7 +115,7 @@ pub(crate) struct StoreCopy {
 impl StoreCopy {
     /// Copies the store of a data directory, if it has one.
     pub(crate) fn of_dir(data_dir: &Path) -> Result<Self, Failure> {
-        let export = store::export_dir(&data_dir.join(DIR_NAME));
+        let export = store::export_dir(&store_dir(data_dir));
         let copy = export.and_then(|export| export.map(Self::verify).transpose());
         match copy {
             Ok(copy) => Ok(copy.unwrap_or_default()),
@@ -119,7 +144,7 @@ impl StoreCopy {
         if self.keys == 0 {
             return Ok(());
         }
-        Store::restore(&data_dir.join(DIR_NAME), &self.export).map_err(|error| failure(&error))
+        Store::restore(&store_dir(data_dir), &self.export).map_err(|error| failure(&error))
     }
 }
 

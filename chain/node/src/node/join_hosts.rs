@@ -37,7 +37,7 @@ impl JoinHosts {
             Ok(ticket) if ticket.cluster == cluster => {
                 tracing::warn!(
                     "this node has not finished joining its cluster; if it does not become ready, start it with \
-                     --join and a new ticket, and do not run `cluster init` on it"
+                     --join and a new ticket"
                 );
                 ticket.peers
             }

@@ -1,7 +1,7 @@
 //! Runs a cluster node in this process: its storage, peer connections and HTTP API, from start-up to
 //! shutdown.
 
-mod advertised;
+pub(crate) mod advertised;
 pub(crate) mod backup_folder;
 mod changes;
 mod cluster_id;
@@ -23,12 +23,13 @@ mod supervisor;
 mod tickets;
 mod upstream;
 
+use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tensor_chain::dir::{DataDir, holds_chain};
 use tensor_chain::{ChainConfig, ChainId, Identity, StoreError};
@@ -36,6 +37,7 @@ use tensor_client::Client;
 use tensor_cluster::api::Peer;
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
+use tensor_cluster::inventory::{Inventory, Item};
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::{KnownNodes, Transport};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
@@ -44,8 +46,10 @@ use tensor_gossip::service::Gossip;
 use tensor_kernels::Kernels;
 use tensor_shards::driver::DriverConfig;
 use tensor_shards::groups::Shards;
+use tensor_shards::map::ROOT;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 use crate::config::Limits;
 use crate::exit::{Exit, Failure};
@@ -61,6 +65,9 @@ use supervisor::Supervisor;
 use tensor_server::http::server::{BindError, Server};
 use tensor_server::http::{HealthLimits, HttpConfig, Security, SqlConfig, Token};
 use upstream::ReplicaUpstream;
+
+/// Pause between two looks at whether an index is damaged.
+const DAMAGE_POLL: Duration = Duration::from_millis(500);
 
 /// Settings of a node.
 #[derive(Debug)]
@@ -158,6 +165,14 @@ impl Node {
         let http = Server::bind_with_sql(http_config.clone(), security.clone(), sql.clone()).await;
         let http = http.map_err(|error| Failure::new(Exit::Failed, error))?;
         let mut starting = http.answer_while_starting();
+
+        let stored_hosts = JoinHosts::in_dir(&data_dir);
+        let hosts = join.as_ref().map_or_else(|| stored_hosts.load(cluster), |ticket| ticket.peers.clone());
+        let known = KnownNodes::new(hosts.iter().map(|peer| peer.node));
+        let transport = Transport::new(Arc::clone(&identity), cluster, known.clone(), limits.transport());
+        // Before this node listens, since its last address may be another name of its new one.
+        let peer_address = advertise_peer.clone().unwrap_or_else(|| listen_peer.to_string());
+        advertised::refuse_copy(&data_dir, &peer_address, &transport).await?;
         let listener =
             TcpListener::bind(listen_peer).await.map_err(|error| cannot_listen(listen_peer, &error))?;
         let bound = listener.local_addr().map_err(|error| cannot_listen(listen_peer, &error))?;
@@ -183,10 +198,6 @@ impl Node {
             tracing::warn!(address, "the TLS certificate does not name the advertised address");
         }
 
-        let stored_hosts = JoinHosts::in_dir(&data_dir);
-        let hosts = join.as_ref().map_or_else(|| stored_hosts.load(cluster), |ticket| ticket.peers.clone());
-        let known = KnownNodes::new(hosts.iter().map(|peer| peer.node));
-        let transport = Transport::new(Arc::clone(&identity), cluster, known.clone(), limits.transport());
         let chain = ChainConfig {
             chain_id: Some(cluster),
             kernels: Some(kernels.clone()),
@@ -203,15 +214,18 @@ impl Node {
         if let Some(ticket) = &join {
             stored_hosts.save_unless_member(ticket, &replica).await;
         }
-        let advertised = Advertised::load(&data_dir, &me, &replica).await;
-        let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
-        let has_peers = replica.has_peers().await || !hosts.is_empty();
-        let started = exposure
-            .check_tokens(&replica)
-            .and_then(|()| crdt_files::open(&data_dir, has_peers))
-            .and_then(|store| host.start(identity, store, detector, &limits, kernels));
-        let gossip = match started {
-            Ok(gossip) => gossip,
+        let has_hosts = !hosts.is_empty();
+        let has_peers = replica.has_peers().await || has_hosts;
+        let starting_gossip = async {
+            exposure.check_tokens(&replica)?;
+            let store = crdt_files::open(&data_dir, cluster, has_peers)?;
+            let advertised = Advertised::load(&data_dir, &me, &replica).await;
+            let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
+            let gossip = host.start(identity, store, detector, &limits, kernels)?;
+            Ok((advertised, host, gossip))
+        };
+        let (advertised, host, gossip) = match starting_gossip.await {
+            Ok(started) => started,
             Err(refused) => {
                 replica.shutdown().await?;
                 transport.shutdown().await;
@@ -247,7 +261,8 @@ impl Node {
 
         let (stop_http, stop) = watch::channel(false);
         let upstream =
-            Arc::new(ReplicaUpstream::new(forwarder, sharding, gossip.clone(), me.clone(), cluster, seen));
+            ReplicaUpstream::new(forwarder, sharding, gossip.clone(), me.clone(), cluster, seen, has_hosts);
+        let upstream = Arc::new(upstream);
         tasks.follow("block_tree", upstream.auditor.clone(), Auditor::follow);
         tasks.follow("heights", Arc::clone(&upstream), upstream::show_heights);
         let state = (Arc::clone(&upstream), known.clone(), data_dir.clone());
@@ -294,7 +309,7 @@ impl Node {
     }
 
     /// Prunes what is older than a period from now on, whenever this node leads.
-    pub(crate) fn keep_history(&mut self, period: std::time::Duration) {
+    pub(crate) fn keep_history(&mut self, period: Duration) {
         self.tasks.follow("keep_history", (self.shards.clone(), period), shards::keep_history);
     }
 
@@ -320,6 +335,7 @@ impl Node {
         tokio::select! {
             () = self.replica.stopped() => failure_of(&self.replica),
             (shard, replica) = self.shards.failed() => in_shard(shard, &failure_of(&replica)),
+            failure = index_damage(&self.shards) => failure,
             error = self.gossip.failed() => gossip::failure(error),
             why = self.tasks.given_up() => Failure::new(Exit::Failed, why),
         }
@@ -338,6 +354,7 @@ impl Node {
         self.stop_http.closed().await;
         let intact = self.check_storage().await;
         self.gossip.shutdown().await;
+        Inventory::of(&self.shards.config().replica.dir).record_close(Item::CrdtStore);
         let others = self.shards.shutdown().await;
         let closed = self.replica.shutdown().await.and(others);
         self.transport.shutdown().await;
@@ -363,6 +380,27 @@ impl Node {
     }
 }
 
+/// Waits until a read has met damage in the index of any replica.
+async fn index_damage(shards: &Shards) -> Failure {
+    loop {
+        sleep(DAMAGE_POLL).await;
+        for (shard, local) in shards.hosted() {
+            if let Some(damage) = local.replica().chain().store().index_damage() {
+                return if shard == ROOT {
+                    damaged_index(damage)
+                } else {
+                    in_shard(shard, &damaged_index(damage))
+                };
+            }
+        }
+    }
+}
+
+/// Its exit code is one after which a service manager starts the node again.
+fn damaged_index(damage: impl Display) -> Failure {
+    Failure::new(Exit::Failed, format!("{damage}; start the node again, which rebuilds its index"))
+}
+
 /// Why a replica has stopped by itself.
 fn failure_of(replica: &Replica) -> Failure {
     if let Some(divergence) = replica.chain().store().divergence() {
@@ -372,10 +410,7 @@ fn failure_of(replica: &Replica) -> Failure {
         );
     }
     if let Some(error) = replica.failure().filter(|error| error.is_damaged_index()) {
-        return Failure::new(
-            Exit::Corruption,
-            format!("{error}; start the node again, which rebuilds its index"),
-        );
+        return damaged_index(error);
     }
     let unknown = || Failure::new(Exit::Failed, "the node stopped; see its last log lines for the cause");
     replica.failure().map_or_else(unknown, Failure::of_replica)
@@ -388,11 +423,6 @@ fn prepare(dir: &Path, ticket: Option<&Ticket>) -> Result<(ChainId, Arc<Identity
     // Refused before anything of the cluster is put beside it.
     if holds_chain(dir) && !data_dir.replicated_path().exists() {
         return Err(StoreError::NotReplicated { dir: dir.to_owned() }.into());
-    }
-    // Access for the group is taken to be deliberate.
-    if dir.metadata().is_ok_and(|metadata| metadata.mode() & 0o005 != 0) {
-        let dir = dir.display();
-        tracing::warn!("every local user can read the data directory, without a token: run `chmod o= {dir}`");
     }
     let (cluster, identity) = cluster_id::of(&data_dir, ticket.map(|ticket| ticket.cluster))?;
     Ok((cluster, Arc::new(identity)))

@@ -15,7 +15,7 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::inventory::{Inventory, Item};
 use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
-use tensor_shards::groups::shard_dir;
+use tensor_shards::groups::{shard_dir, shards_in};
 use tensor_shards::map::{ROOT, ShardId};
 use tensor_tools::interrupt::InTheMaking;
 
@@ -64,7 +64,6 @@ pub(crate) async fn restore_from(
         let shard =
             restore_shard(snapshot.path, section, &building.path, chain.clone(), at.clone()(restored.node));
         shard.await.map_err(|error| in_shard(section.shard, &of_snapshot(snapshot.path, error)))?;
-        Inventory::of(&building.path).add(Item::Replica(section.shard));
     }
     snapshot.store.restore(&building.path)?;
     Ok((restored, finish(building, dir)?))
@@ -132,15 +131,20 @@ fn begin(dir: &Path, verb: &str) -> Result<Building, Failure> {
     Building::of(dir).map_err(|error| in_dir(dir, error))
 }
 
-/// Records the CRDT store, draws the cluster id and moves the directory into place.
+/// Draws the cluster id, writes the inventory and moves the directory into place.
 fn finish(building: Building, dir: &Path) -> Result<ChainId, Failure> {
-    if crdt_files::exists_in(&building.path) {
-        Inventory::of(&building.path).add(Item::CrdtStore);
-    }
     let data_dir = DataDir::open(&building.path).map_err(StoreError::from)?;
     let (cluster, _) = cluster_id::of(&data_dir, None)?;
     drop(data_dir);
+
+    let replicas = shards_in(&building.path).map_err(|error| in_dir(dir, error))?.into_iter();
+    let store = crdt_files::exists_in(&building.path).then_some(Item::CrdtStore);
+    for item in replicas.map(Item::Replica).chain(store) {
+        Inventory::of(&building.path).record(item, cluster);
+    }
     building.move_to(dir).map_err(|error| in_dir(dir, error))?;
+    // Opening closes a directory that was made beforehand to other users.
+    DataDir::open(dir).map_err(StoreError::from)?;
     Ok(cluster)
 }
 

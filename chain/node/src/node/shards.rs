@@ -31,7 +31,9 @@ pub(super) async fn start(
     config.lock_wait = driver.lock_timeout;
     let shards = Shards::start(root, config).await.map_err(|error| match error {
         HostError::Start { shard, source } => in_shard(shard, &Failure::of_replica(&source)),
-        error @ HostError::Lost { .. } => Failure::new(Exit::Corruption, error),
+        error @ (HostError::Lost { .. } | HostError::Earlier { .. } | HostError::Foreign(_)) => {
+            Failure::new(Exit::Corruption, error)
+        }
         error => Failure::new(Exit::Failed, error),
     })?;
     shard_exports::serve(&shards);

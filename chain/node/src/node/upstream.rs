@@ -37,6 +37,8 @@ pub(super) struct ReplicaUpstream {
     heights: watch::Sender<Height>,
     tickets: Tickets,
     seen: SeenMembers,
+    /// Whether it has started with a ticket, or with what it kept of one.
+    has_hosts: bool,
     pub(super) is_removed: AtomicBool,
 }
 
@@ -48,6 +50,7 @@ impl ReplicaUpstream {
         me: Peer,
         cluster: ChainId,
         seen: SeenMembers,
+        has_hosts: bool,
     ) -> Self {
         let replica = forwarder.replica().clone();
         let heights = watch::Sender::new(replica.chain().height());
@@ -63,6 +66,7 @@ impl ReplicaUpstream {
             heights,
             tickets: Tickets::default(),
             seen,
+            has_hosts,
             is_removed: AtomicBool::new(false),
         }
     }
@@ -71,6 +75,13 @@ impl ReplicaUpstream {
     fn leads(&self) -> Result<ReplicaStatus, AdminError> {
         let status = self.replica.status();
         if status.leads() { Ok(status) } else { Err(AdminError::NotLeader { leader: status.leader }) }
+    }
+
+    /// A joining node has its ticket's cluster id, so it would found a second cluster with that id.
+    fn check_not_joining(&self) -> Result<(), AdminError> {
+        let reason = "this node is joining another cluster. Start that cluster's members, or empty this node's data \
+                      directory and start it without --join";
+        if self.is_joining() { Err(AdminError::InitFailed { reason: reason.to_owned() }) } else { Ok(()) }
     }
 
     fn leadership(&self) -> Leadership {
@@ -182,6 +193,10 @@ impl Upstream for ReplicaUpstream {
         self.is_removed.load(Ordering::Relaxed)
     }
 
+    fn is_joining(&self) -> bool {
+        self.has_hosts && self.replica.status().members.is_empty()
+    }
+
     fn dropped_log_lines(&self) -> Option<fn() -> u64> {
         Some(tensor_tools::stderr::dropped_lines)
     }
@@ -220,13 +235,19 @@ impl Upstream for ReplicaUpstream {
     }
 
     fn initialize_with(&self, parameters: Parameters) -> BoxFuture<'_, Result<(), InitError>> {
-        Box::pin(self.replica.initialize_with(self.me.clone(), parameters))
+        Box::pin(async move {
+            self.check_not_joining()?;
+            self.replica.initialize_with(self.me.clone(), parameters).await
+        })
     }
 
     fn administer(&self, change: AdminRequest) -> BoxFuture<'_, Result<(), AdminError>> {
         Box::pin(async move {
             match change {
-                AdminRequest::Initialize => self.replica.initialize(vec![self.me.clone()]).await,
+                AdminRequest::Initialize => {
+                    self.check_not_joining()?;
+                    self.replica.initialize(vec![self.me.clone()]).await
+                }
                 AdminRequest::Join { ticket, peer } => {
                     // Only the leader knows its tickets and who is a member now.
                     self.leads()?;

@@ -1,6 +1,6 @@
 //! Join tickets, reserved keys, the data directory's permissions, and the space that a node frees.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -97,14 +97,9 @@ fn only_row_counters_can_be_written_under_the_import_prefix() {
 
 #[test]
 fn data_directories_are_private_and_a_restore_removes_its_leftovers() {
-    let mut cluster = Cluster::of(1, Setup::default());
+    let cluster = Cluster::of(1, Setup::default());
     let (data, dir) = (cluster.nodes[0].dir.clone(), tempfile::tempdir().unwrap());
     assert_eq!(mode(&data), 0o700);
-    assert!(!cluster.nodes[0].said().contains("every local user"));
-    cluster.terminate(0);
-    fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
-    cluster.start(0);
-    assert!(cluster.nodes[0].said().contains("every local user can read the data directory"));
 
     let file = dir.path().join("backup");
     cluster.run(&["snapshot", "save", file.to_str().unwrap()]);

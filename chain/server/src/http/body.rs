@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use super::api::Api;
+use super::metered;
 use crate::service::access::is_writer;
 use crate::service::refusal::{Refusal, invalid};
 
@@ -50,9 +51,7 @@ impl<T: DeserializeOwned, const LIMIT: usize> FromRequest<Api> for Json<T, LIMIT
             return Err(invalid("content-type", "expected application/json"));
         }
         let bytes = receive(request, api, LIMIT).await?;
-        serde_json::from_slice(&bytes)
-            .map(Self)
-            .map_err(|error| invalid("body", shortened(error.to_string())))
+        metered::parse(&bytes).map(Self).map_err(|error| invalid("body", shortened(error.to_string())))
     }
 }
 

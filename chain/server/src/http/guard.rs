@@ -26,6 +26,10 @@ const DISCARD_BYTES: usize = 4 << 20;
 /// The largest join request of a caller without a token, who must not use up the budget for request bodies.
 const JOIN_BYTES: u64 = 16 << 10;
 
+/// Marks a request on a connection that neither the node's own user nor root has opened.
+#[derive(Clone, Copy)]
+pub(super) struct OtherUser;
+
 /// Calls `handle` if the request may use `route`, which is `None` for an unknown path.
 pub(super) async fn guard<F: Future<Output = Response>>(
     service: &Arc<Service>,
@@ -41,7 +45,14 @@ pub(super) async fn guard<F: Future<Output = Response>>(
     }
     let need = route.map_or(Need::Role(AccessRole::Read), |route| route.need(request.method()));
     let secret = bearer(request.headers());
-    let role = service.role(secret);
+    let is_other_user = request.extensions().get::<OtherUser>().is_some();
+    if is_other_user
+        && matches!(need, Need::Role(_))
+        && let Err(refusal) = service.admit_other_user(secret).await
+    {
+        return after_body(request, refusal.into_response()).await;
+    }
+    let role = if is_other_user { service.role_of_token(secret) } else { service.role(secret) };
     let (role, needed) = match need {
         Need::Ticket
             if role.is_none() && request.body().size_hint().upper().is_none_or(|len| len > JOIN_BYTES) =>

@@ -13,6 +13,7 @@ mod console;
 mod dispatch;
 mod forward;
 mod guard;
+mod metered;
 mod notice;
 mod outgoing;
 mod peer_service;

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture};
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -23,6 +25,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::api::Api;
+use super::guard::OtherUser;
 use super::peer_service;
 use super::router::Router;
 use super::security::Security;
@@ -281,9 +284,13 @@ async fn accept(
     // Answers are small and waited for. Failing to set it only makes them later.
     let _ = stream.set_nodelay(true);
     let config = &slot.service.config;
+    let other_user = match (stream.peer_addr(), stream.local_addr()) {
+        (Ok(client), Ok(server)) => slot.service.is_other_user(client, server).then_some(OtherUser),
+        _ => Some(OtherUser),
+    };
     let Some(acceptor) = acceptor else {
         let stream = WriteTimeout::new(stream, config.write_deadline);
-        return serve_connection(stream, config, &router, stop).await;
+        return serve_connection(stream, other_user, config, &router, stop).await;
     };
     let limit = HANDSHAKE_TIMEOUT.min(config.header_deadline);
     let secured = tokio::select! {
@@ -291,7 +298,7 @@ async fn accept(
         () = stopped(&mut stop) => return,
     };
     match secured {
-        Ok(Ok(stream)) => serve_connection(stream, config, &router, stop).await,
+        Ok(Ok(stream)) => serve_connection(stream, other_user, config, &router, stop).await,
         Ok(Err(error)) => tracing::debug!(%error, "a TLS handshake failed"),
         Err(_) => tracing::debug!("a TLS handshake timed out"),
     }
@@ -315,6 +322,7 @@ pub(super) async fn handshake(
 
 async fn serve_connection(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    other_user: Option<OtherUser>,
     config: &HttpConfig,
     router: &Router,
     mut stop: watch::Receiver<bool>,
@@ -326,7 +334,12 @@ async fn serve_connection(
         .max_buf_size(BUFFER_BYTES.max(config.max_header_bytes))
         .max_headers(MAX_HEADERS)
         .max_header_size(config.max_header_bytes);
-    let answers = service_fn(|request| router.answer(request).map(Ok::<_, !>));
+    let answers = service_fn(|mut request: Request<Incoming>| {
+        if let Some(mark) = other_user {
+            request.extensions_mut().insert(mark);
+        }
+        router.answer(request).map(Ok::<_, !>)
+    });
     let served = {
         let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(&mut stream), answers));
         tokio::select! {

@@ -1,11 +1,13 @@
 //! The caller's identity, and what its role allows.
 
+use std::net::SocketAddr;
+
 use tensor_chain::replicated::{AccessRole, TokenScope};
 use tensor_client::wire::{Problem, Refused};
 use tensor_cluster::forward::Caller;
 
-use super::Service;
 use super::refusal::Refusal;
+use super::{Service, socket_owner};
 
 /// Starts every secret, so that people and secret scanners can recognise one.
 const PREFIX: &str = "tct_";
@@ -46,13 +48,32 @@ impl Service {
         self.is_exposed || self.upstream.token_store().is_some_and(|tokens| tokens.required())
     }
 
-    /// The role of a request with this secret. Where no token is required, anybody may read and write.
+    /// The role of a request with this secret. Where no token is required, the node's own user may read and write, and
+    /// other users were [refused](Self::admit_other_user) before.
     pub(crate) fn role(&self, secret: Option<&str>) -> Option<AccessRole> {
-        let of_token = secret.and_then(|secret| match &self.config.admin_token {
-            Some(admin) if admin.is(secret) => Some(AccessRole::Admin),
-            _ => self.upstream.token_store()?.role(secret),
-        });
-        of_token.or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
+        self.role_of_token(secret).or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
+    }
+
+    pub(crate) fn role_of_token(&self, secret: Option<&str>) -> Option<AccessRole> {
+        match (secret?, &self.config.admin_token) {
+            (secret, Some(admin)) if admin.is(secret) => Some(AccessRole::Admin),
+            (secret, _) => self.upstream.token_store()?.role(secret),
+        }
+    }
+
+    /// Whether a connection needs a token only because of the user who has opened it.
+    pub(crate) fn is_other_user(&self, client: SocketAddr, server: SocketAddr) -> bool {
+        !self.requires_token() && !socket_owner::is_own_user(client, server)
+    }
+
+    /// Refuses such a user, unless the secret is a valid token.
+    pub(crate) async fn admit_other_user(&self, secret: Option<&str>) -> Result<(), Refusal> {
+        self.current_role(secret).await?;
+        match (self.role_of_token(secret), secret) {
+            (Some(_), _) => Ok(()),
+            (None, None) if !self.requires_token() => Err(Refused::OtherUser.into()),
+            (None, _) => Err(Refused::Unauthenticated.into()),
+        }
     }
 
     /// The scope of a request whose role has been checked. A token that was revoked since must not pass for an

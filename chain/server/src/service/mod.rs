@@ -13,6 +13,7 @@ pub(crate) mod refusal;
 pub(crate) mod replicas;
 pub(crate) mod scope;
 pub(crate) mod shards;
+pub(crate) mod socket_owner;
 pub(crate) mod status;
 pub(crate) mod threads;
 pub(crate) mod user;

@@ -61,6 +61,7 @@ pub(crate) fn own(service: &Service) -> wire::Status {
             block_hash: block_hash.to_string(),
         }),
         members: members.into_iter().map(member).collect(),
+        joining: service.upstream.is_joining(),
         handovers: service.upstream.statistics().handovers,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         isa: service.config.isa().to_string(),

@@ -25,6 +25,8 @@ fn of_refused(refused: &Refused) -> Error {
         Refused::Unauthenticated => {
             error(SqlState::INVALID_PASSWORD).with_hint("The password is one of the cluster's access tokens.")
         }
+        Refused::OtherUser => error(SqlState::INVALID_PASSWORD)
+            .with_hint("The password is the token. With the admin token, connect as the user admin."),
         Refused::Forbidden { needs } => Error::new(
             SqlState::INSUFFICIENT_PRIVILEGE,
             format!("the statement needs a token with the role {needs}"),

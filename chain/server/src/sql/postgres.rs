@@ -29,10 +29,9 @@ pub(crate) async fn serve(
     options.tls = tls.as_ref().map(Tls::config);
     options.max_connections = config.max_connections;
     options.write_timeout = service.config.write_deadline;
-    let server = Server::new(
-        Arc::new(Tokens { service: Arc::clone(&service), sessions, node: Handle::current() }),
-        options,
-    );
+    let tokens =
+        Tokens { service: Arc::clone(&service), sessions, node: Handle::current(), address: config.listen };
+    let server = Server::new(Arc::new(tokens), options);
     let mut stop = service.stop.clone();
     let serve = async move {
         // The sockets are served by the runtime that they are registered with.
@@ -55,6 +54,8 @@ struct Tokens {
     sessions: Arc<Sessions>,
     /// The node's runtime.
     node: Handle,
+    /// Where the listener is bound.
+    address: Option<SocketAddr>,
 }
 
 #[async_trait]
@@ -64,7 +65,10 @@ impl Login for Tokens {
         self.service.requires_token() || user == "admin"
     }
 
-    async fn session(&self, _: SocketAddr, _user: &str, password: Option<&str>) -> Result<Session> {
+    async fn session(&self, client: SocketAddr, _user: &str, password: Option<&str>) -> Result<Session> {
+        if self.address.is_none_or(|server| self.service.is_other_user(client, server)) {
+            threads::as_part_of(&self.node, self.service.admit_other_user(password)).await?;
+        }
         let user = User { service: Arc::clone(&self.service), secret: password.map(str::to_owned) };
         let role = threads::as_part_of(&self.node, user.require(AccessRole::Read)).await?;
         // An open node knows only the admin token. A wrong one must not pass as no token.

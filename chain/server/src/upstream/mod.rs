@@ -114,6 +114,12 @@ pub trait Upstream: Send + Sync + 'static {
         false
     }
 
+    /// Whether this node has asked to join a cluster, and knows no members yet.
+    #[doc(hidden)]
+    fn is_joining(&self) -> bool {
+        false
+    }
+
     /// Returns a function that counts the log lines that this process has lost. Without one, that metric is omitted.
     #[doc(hidden)]
     fn dropped_log_lines(&self) -> Option<fn() -> u64> {

@@ -94,6 +94,24 @@ pub enum HostError {
         /// The replica's directory.
         path: PathBuf,
     },
+    /// The folder is an earlier image or an earlier replica, and its shard has no other voter.
+    #[error(
+        "{} is not the replica that this node has used last, and no other voter has shard {shard}: mount or put back \
+         the right folder, or restore a backup. To go on without the writes that this one lacks, remove {}",
+        path.display(),
+        record.display()
+    )]
+    Earlier {
+        /// The shard.
+        shard: ShardId,
+        /// The replica's directory.
+        path: PathBuf,
+        /// Its record in the inventory.
+        record: PathBuf,
+    },
+    /// The folder belongs to another shard or cluster. The text names both places.
+    #[error("{0}")]
+    Foreign(String),
     /// A directory could not be listed, created or removed.
     #[error("{}: {source}", path.display())]
     Directory {

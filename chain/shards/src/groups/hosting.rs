@@ -1,23 +1,20 @@
 //! Starts, creates, deletes and stops the replicas on this node.
-//!
-//! The node's [inventory](tensor_cluster::inventory) records each of them. One that is recorded and missing has lost
-//! its log and its vote, so it must neither found its group again nor pass for a new member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, Weak};
 use std::{fs, io};
 
 use futures_util::future::{join_all, select_all};
-use tensor_chain::atomic_io::sync_dir;
-use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{ChainError, Parameters, TensorChain};
+use tensor_chain::atomic_io::{settle_data_dir, sync_dir};
+use tensor_chain::{ChainError, ChainId, Parameters, TensorChain};
 use tensor_cluster::api::AdminError;
 use tensor_cluster::forward::Forwarder;
-use tensor_cluster::inventory::{Inventory, Item};
-use tensor_cluster::{InitError, Replica, ReplicaConfig, replace_lost_replica};
+use tensor_cluster::inventory::{Finding, Inventory, Item};
+use tensor_cluster::{InitError, Replica, ReplicaConfig, mark_entries_as_lost};
 use tracing::Instrument;
 
+use super::folders::{self, shard_dir, shards_in, unexpected_folders};
 use super::{HostError, Shards};
 use crate::map::{MAX_SHARDS, ROOT, ShardId, chain_id_of};
 
@@ -30,40 +27,6 @@ pub(super) struct Hosting {
     is_shut_down: bool,
     /// The chains of deleted replicas. Until the last reader drops one, its index may write to the old path.
     deleted: BTreeMap<ShardId, Weak<TensorChain>>,
-}
-
-/// Returns the directory of a shard's replica, given the node's data directory.
-#[must_use]
-pub fn shard_dir(data: &Path, shard: ShardId) -> PathBuf {
-    if shard == ROOT { data.to_owned() } else { data.join(SHARDS).join(shard.to_string()) }
-}
-
-/// Lists the shards other than 0 that have a replica in a node's data directory, in ascending order.
-///
-/// # Errors
-/// The directory cannot be read.
-pub fn shards_in(data: &Path) -> io::Result<Vec<ShardId>> {
-    let present =
-        |shard| shard_dir(data, shard).try_exists().map(|exists| exists.then_some(shard)).transpose();
-    (1..MAX_SHARDS).filter_map(present).collect()
-}
-
-/// Lists the shards whose replicas a node has recorded and no longer has, in ascending order. An empty directory, such
-/// as the mount point of an absent volume, is no replica.
-///
-/// # Errors
-/// The directory cannot be read.
-#[doc(hidden)]
-pub fn lost_shards_in(data: &Path) -> io::Result<Vec<ShardId>> {
-    let inventory = Inventory::of(data);
-    let mut lost = Vec::new();
-    for shard in 1..MAX_SHARDS {
-        let has = |name| shard_dir(data, shard).join(name).try_exists();
-        if inventory.contains(Item::Replica(shard))? && !has("raft")? && !has(LOG_FILE_NAME)? {
-            lost.push(shard);
-        }
-    }
-    Ok(lost)
 }
 
 impl Shards {
@@ -164,33 +127,70 @@ impl Shards {
         self.0.handlers.write().unwrap_or_else(PoisonError::into_inner).clear();
         let mut others = BTreeMap::new();
         self.0.hosted.send_modify(|hosted| others = hosted.split_off(&(ROOT + 1)));
-        join_all(others.values().map(|local| local.replica().shutdown())).await.into_iter().collect()
+        let closed = join_all(others.values().map(|local| local.replica().shutdown())).await;
+        for &shard in others.keys() {
+            self.update_inventory(move |data| Inventory::of(data).record_close(Item::Replica(shard))).await;
+        }
+        closed.into_iter().collect()
     }
 
     pub(super) async fn open_all(&self) -> Result<(), HostError> {
-        for shard in self.with_files(lost_shards_in).await? {
-            self.replace_lost(shard).await?;
+        let is_new = self.root().replica().members().await.is_ok_and(|members| members.is_empty());
+        if is_new || self.map().is_some() {
+            self.complete_inventory().await;
+        }
+
+        // No replica starts if one of them is in the wrong place.
+        let cluster = self.cluster();
+        let unexpected = self.with_files(move |data| unexpected_folders(data, cluster)).await?;
+        for &(shard, finding) in &unexpected {
+            if matches!(finding, Finding::Foreign(_)) {
+                self.act_on(shard, finding).await?;
+            }
         }
 
         let present = self.with_files(|data| remove_deleted(data).and_then(|_| shards_in(data))).await?;
+        let held: BTreeSet<_> = unexpected.iter().map(|(shard, _)| *shard).chain(present).collect();
         // Shard 0 may not have replayed its map yet.
-        let count = present.last().map_or(1, |last| last + 1).max(self.count());
-        for shard in present {
+        let count = held.last().map_or(1, |last| last + 1).max(self.count());
+        for shard in held {
             self.open_among(shard, count).await?;
         }
         Ok(())
     }
 
-    /// Leaves an empty replica that recovers from the shard's other voters.
-    async fn replace_lost(&self, shard: ShardId) -> Result<(), HostError> {
+    /// Records the replicas that the map gives to this node, unless the inventory is known to be complete.
+    pub(crate) async fn complete_inventory(&self) {
+        let (map, node) = (self.map(), self.root().replica().node());
+        self.update_inventory(move |data| folders::complete_inventory(data, map.as_deref(), node)).await;
+    }
+
+    /// Refuses a foreign folder. One that may lack entries recovers them from the shard's other voters.
+    async fn act_on(&self, shard: ShardId, finding: Finding) -> Result<(), HostError> {
+        let data = &self.0.config.replica.dir;
+        let (path, record) = (shard_dir(data, shard), Inventory::of(data).path(Item::Replica(shard)));
+        let (evidence, refusal) = match finding {
+            Finding::Expected => return Ok(()),
+            Finding::Foreign(found) => {
+                return Err(HostError::Foreign(found.describe(data, Item::Replica(shard))));
+            }
+            Finding::Missing => {
+                (format!("the replica in {} was missing", path.display()), HostError::Lost { shard, path })
+            }
+            Finding::Earlier => (
+                format!("{} is not the replica that this node has used last", path.display()),
+                HostError::Earlier { shard, path, record },
+            ),
+        };
+
         let root = self.root().replica();
         let is_sole_voter = self.map().is_some_and(|map| map.voters(shard).iter().eq([&root.node()]));
         if is_sole_voter || !root.has_peers().await {
-            return Err(HostError::Lost { shard, path: shard_dir(&self.0.config.replica.dir, shard) });
+            return Err(refusal);
         }
         self.with_files(move |data| {
             create_replica_dir(data, shard)?;
-            replace_lost_replica(&shard_dir(data, shard))
+            mark_entries_as_lost(&shard_dir(data, shard), &evidence)
         })
         .await
     }
@@ -205,19 +205,40 @@ impl Shards {
         if hosting.is_shut_down || hosting.deleted.get(&shard).is_some_and(|chain| chain.strong_count() > 0) {
             return Err(HostError::NotReady(shard));
         }
+        let cluster = self.cluster();
+        let finding = self.with_files(move |data| folders::examine(data, cluster, shard)).await?;
+        self.act_on(shard, finding).await?;
+
         self.with_files(move |data| create_replica_dir(data, shard)).await?;
         let starting = self.root().replica().start_shard(self.config_of(shard), self.link_of(shard), count);
         let started = starting.instrument(tracing::error_span!(parent: None, "shard", number = shard)).await;
         let local = Forwarder::new(started.map_err(|source| HostError::Start { shard, source })?);
 
-        // Before any other node can reach it.
-        self.with_files(move |data| {
-            Inventory::of(data).add(Item::Replica(shard));
-            Ok(())
-        })
-        .await?;
+        // Before any other node can reach it. Until a replacement takes part, the folder that it replaces may come back.
+        let record = move |data: &Path| Inventory::of(data).record(Item::Replica(shard), cluster);
+        if local.replica().diagnosis().lost_entries.is_some() {
+            let data = self.0.config.replica.dir.clone();
+            local.replica().before_recovering(move || record(&data));
+        } else {
+            self.update_inventory(record).await;
+        }
         self.0.hosted.send_modify(|hosted| drop(hosted.insert(shard, local.clone())));
         Ok(local)
+    }
+
+    /// The id of the cluster, which a node gives to shard 0 as that of a new chain.
+    fn cluster(&self) -> ChainId {
+        self.0.config.replica.chain.chain_id.unwrap_or_default()
+    }
+
+    async fn update_inventory(&self, update: impl FnOnce(&Path) + Send + 'static) {
+        let updated = self.with_files(move |data| {
+            update(data);
+            Ok(())
+        });
+        if let Err(error) = updated.await {
+            tracing::warn!(%error, "cannot update the inventory");
+        }
     }
 
     fn config_of(&self, shard: ShardId) -> ReplicaConfig {
@@ -251,8 +272,8 @@ fn check_number(shard: ShardId) -> Result<(), HostError> {
 }
 
 fn create_replica_dir(data: &Path, shard: ShardId) -> io::Result<()> {
-    fs::create_dir_all(shard_dir(data, shard))?;
-    sync(&data.join(SHARDS)).and_then(|()| sync(data))
+    settle_data_dir(&data.join(SHARDS))?;
+    Ok(settle_data_dir(&shard_dir(data, shard))?)
 }
 
 /// Removes what is left of a deleted replica, and returns its path.

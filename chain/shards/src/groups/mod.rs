@@ -5,6 +5,7 @@
 
 mod calls;
 mod error;
+mod folders;
 mod hosting;
 mod leaders;
 mod link;
@@ -28,9 +29,9 @@ use tokio::sync::watch;
 
 pub use self::calls::{Call, Handler, MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, Topic};
 pub use self::error::{HostError, ShardError};
+pub use self::folders::{shard_dir, shards_in};
 #[doc(hidden)]
-pub use self::hosting::lost_shards_in;
-pub use self::hosting::{shard_dir, shards_in};
+pub use self::folders::{unexpected_folders, unrecorded_shards};
 pub use self::reads::Readable;
 use crate::map::{MAX_SHARDS, ROOT, ShardId, ShardMap, shard_of};
 
@@ -174,8 +175,12 @@ impl Shards {
     /// See [`ShardingError`].
     pub async fn set_map(&self, map: &ShardMap) -> Result<bool, ShardingError> {
         let root = self.root().replica();
-        Ok(root.set_shard(ROOT, map.count()).await?
-            && root.set_shard_map(map.epoch(), map.to_bytes()).await?)
+        if !root.set_shard(ROOT, map.count()).await? {
+            return Ok(false);
+        }
+        // The log is applied now. If it has no map, this node has never held a replica.
+        self.complete_inventory().await;
+        root.set_shard_map(map.epoch(), map.to_bytes()).await
     }
 
     /// Returns the number of shards: 1 if the cluster is not sharded. Cheap enough for every request.

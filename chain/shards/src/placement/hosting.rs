@@ -14,6 +14,10 @@ use crate::map::{ShardId, ShardMap};
 
 impl Placement {
     pub(super) async fn host(&self, map: Arc<ShardMap>) {
+        if self.progress.lock().hosting == 0 {
+            // Shard 0 may not have replayed its map when the node started.
+            self.shards.complete_inventory().await;
+        }
         let me = self.root().node();
         let (wanted, others): (Vec<_>, Vec<_>) =
             (1..map.count()).partition(|&shard| map.voters(shard).contains(&me));

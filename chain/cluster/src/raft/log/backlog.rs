@@ -1,4 +1,4 @@
-//! The disk space that accepted entries will still take.
+//! The disk space and the memory that accepted entries will still take.
 //!
 //! An entry is written to the Raft log, and later to the block log and the index. It cannot be refused in between, so
 //! that space is not free, although the file system says so.
@@ -17,6 +17,10 @@ use crate::raft::types::{Entry, Payload};
 
 /// An estimate of what one operation adds to the index: its rows of the state, the history and the state tree.
 const INDEX_BYTES_PER_OPERATION: u64 = 384;
+
+/// openraft reads all committed entries before it applies any, so a follower takes no more while it has this many bytes
+/// of them.
+const MAX_COMMITTED_BYTES: u64 = 64 << 20;
 
 /// The backlogs of all replicas in this process. Several shards may share a disk.
 static ALL: Mutex<Vec<Weak<Backlog>>> = Mutex::new(Vec::new());
@@ -57,6 +61,14 @@ impl Backlog {
     pub(super) fn bytes(&self) -> u64 {
         let admitted = lock(&self.admitted).bytes(0);
         admitted + lock(&self.logged).bytes(self.durable.end())
+    }
+
+    /// Whether too much of the log up to `committed` waits to be applied. Later entries do not count: they may need
+    /// further ones before they can be committed.
+    pub(in crate::raft) fn is_overlong(&self, committed: u64) -> bool {
+        let logged = lock(&self.logged);
+        let waiting = || logged.by_index.range(..=committed).map(|(_, cost)| cost.log_bytes).sum::<u64>();
+        logged.apply_bytes > MAX_COMMITTED_BYTES && waiting() > MAX_COMMITTED_BYTES
     }
 
     /// Counts entries that a leader has sent, in place of any that were sent for the same or later indexes.
@@ -161,6 +173,17 @@ mod tests {
     fn entry(index: u64) -> Entry {
         let payload = Payload::Normal(Command::stored(vec![0; 100]));
         Entry { log_id: log_id(LogPosition { term: 1, index }), payload }
+    }
+
+    #[test]
+    fn only_committed_entries_make_a_backlog_overlong() {
+        let backlog = Backlog::on_device(u64::MAX - 2, Durable::default());
+        let quarter = Payload::Normal(Command::stored(vec![0; MAX_COMMITTED_BYTES as usize / 4]));
+        (1..=8).for_each(|index| backlog.append(index, &quarter));
+        assert_eq!([4, 5].map(|committed| backlog.is_overlong(committed)), [false, true]);
+
+        backlog.applied(4);
+        assert!(!backlog.is_overlong(8));
     }
 
     #[test]

@@ -28,3 +28,15 @@ pub(in crate::raft) fn set_aside(dir: &Path) -> io::Result<PathBuf> {
     sync_dir(dir.parent().unwrap_or(dir)).map_err(io::Error::other)?;
     Ok(kept)
 }
+
+/// Removes the logs that were set aside in a replica's directory. They still hold what a pruning is to erase.
+pub(in crate::raft) fn remove_set_aside(replica_dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(replica_dir)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with("raft.damaged-") {
+            fs::remove_dir_all(entry.path())?;
+            sync_dir(replica_dir)?;
+        }
+    }
+    Ok(())
+}

@@ -100,6 +100,10 @@ impl DiskGuard {
         }
     }
 
+    pub(in crate::raft) fn backlog(&self) -> &Backlog {
+        &self.backlog
+    }
+
     /// Whether a leader's entries fit. If so, their space counts as taken from now on.
     pub(in crate::raft) fn reserve(&self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|first| first.log_id.index()) else { return true };

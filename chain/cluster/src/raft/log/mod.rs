@@ -7,6 +7,7 @@ pub(super) mod disk_guard;
 pub(super) mod durable_index;
 mod format;
 pub(super) mod marks;
+pub(super) mod owner;
 mod purged_files;
 pub(super) mod record;
 pub(super) mod store;

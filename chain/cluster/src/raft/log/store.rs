@@ -14,14 +14,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use futures_util::stream::{self, Stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 #[cfg(feature = "simulation")]
 use raft_log::Callback;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
-use tensor_chain::atomic_io::settle_dir;
+use tensor_chain::atomic_io::settle_data_dir;
 use tensor_chain::replicated::{LogEntry, LogPosition, ReplicatedChain};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -58,8 +57,6 @@ const CACHE_BYTES: usize = 16 << 20;
 const SMALL_BYTES: usize = 1 << 20;
 /// Bytes of entries, unless a single one has more, that are read at once to be sent to a peer.
 const SEND_BYTES: usize = 1 << 20;
-/// Entries that are read at once to be applied.
-const APPLY_ENTRIES: u64 = 64;
 
 const KEEP_THE_DIRECTORY: &str =
     "keep this node's directory, which may have the only copy of acknowledged writes";
@@ -118,7 +115,7 @@ impl LogStore {
         failure: FirstFailure,
         shares: usize,
     ) -> io::Result<Self> {
-        settle_dir(dir).map_err(io::Error::other)?;
+        settle_data_dir(dir).map_err(io::Error::other)?;
         let has_version = format::check(dir)?;
         let before = file_lengths(dir)?;
         // A killed process may have left unsynced entries. Sync them before they are reported to the leader as durable.
@@ -561,30 +558,6 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        let (from, to) = bounds(&range);
-        let store = self.clone();
-        // A few at a time: the range may be all that there is to apply.
-        let parts = stream::unfold(from, move |from| {
-            let end = from.saturating_add(APPLY_ENTRIES).min(to);
-            let part = (from < to).then(|| store.read(from, end, SEND_BYTES));
-            std::future::ready(part.map(|part| {
-                let (entries, next): (Vec<io::Result<Entry>>, _) = match part {
-                    Ok(entries) => {
-                        let next = entries.last().map_or(end, |last| last.log_id.index() + 1);
-                        (entries.into_iter().map(Ok).collect(), next)
-                    }
-                    Err(error) => (vec![Err(error)], to),
-                };
-                (stream::iter(entries), next)
-            }))
-        });
-        Box::pin(futures_util::StreamExt::flatten(parts))
-    }
-
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -689,7 +662,6 @@ mod tests {
     use super::*;
     use crate::raft::rpc::messages::encode;
     use crate::raft::types::{Addresses, Payload, RaftNode, log_id};
-    use futures_util::StreamExt;
     use openraft::storage::RaftLogStorageExt;
     use openraft::type_config::TypeConfigExt;
     use openraft::vote::RaftLeaderId;
@@ -741,15 +713,6 @@ mod tests {
         let mut store = LogStore::open(dir, Arc::default(), FirstFailure::default())?;
         store.try_get_log_entries(..).await?;
         Ok(store.get_log_state().await?.last_log_id.map_or(0, |id| id.index()))
-    }
-
-    #[tokio::test]
-    async fn entries_to_apply_all_come_however_long_they_are() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut store = LogStore::open(dir.path(), Arc::default(), FirstFailure::default()).unwrap();
-        store.blocking_append((0..9).map(|index| entry_of_zeros(index, SEND_BYTES / 3))).await.unwrap();
-        let entries = store.entries_stream(1..8).await.map(|entry| entry.unwrap().log_id.index());
-        assert_eq!(entries.collect::<Vec<_>>().await, (1..8).collect::<Vec<_>>());
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! Decides which requests of leaders and candidates a replica with a damaged or full disk leaves unanswered.
+//! Decides which requests of leaders and candidates a replica with a damaged, full or slow disk leaves unanswered.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -116,7 +116,7 @@ impl Admission {
         if !new.iter().any(has_writes) {
             return true;
         }
-        if self.counters.storage_fault.get().is_some() {
+        if self.counters.storage_fault.get().is_some() || self.applies_too_slowly() {
             return false;
         }
 
@@ -126,6 +126,11 @@ impl Admission {
             self.note_refused(first.index());
         }
         fits
+    }
+
+    fn applies_too_slowly(&self) -> bool {
+        let committed = self.raft.metrics().borrow_watched().local_committed;
+        committed.is_some_and(|committed| self.disk.backlog().is_overlong(committed.index()))
     }
 
     /// A new leader searches for the end of this log with entries that it already has, or that it rejects because of a

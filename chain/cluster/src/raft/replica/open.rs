@@ -12,8 +12,8 @@ use tensor_chain::{ChainError, Identity, NodeId, StoreError, StoreOptions, Tenso
 use crate::raft::config::ReplicaConfig;
 use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
-use crate::raft::log::damage;
 use crate::raft::log::store::LogStore;
+use crate::raft::log::{damage, owner};
 use crate::raft::replica::contradiction::Contradiction;
 use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::joining::Joining;
@@ -67,6 +67,10 @@ impl Opened {
 
         let progress = Progress::of(&chain, &snapshots)?;
         let log_dir = dir.join("raft");
+        // Only a shard's replica knows its chain before the first block.
+        let chain_id = chain.chain().params().ok().map(|params| params.chain_id);
+        let chain_id = chain_id.or(config.chain.chain_id.filter(|_| is_sibling));
+        chain_id.map_or(Ok(()), |id| owner::check(&log_dir, id)).map_err(ReplicaError::Log)?;
         let open_log = || {
             let log = LogStore::open_shared(&log_dir, Arc::clone(&counters), failure.clone(), shares)?;
             progress.check_consistent(&log, dir).map(|()| log)
@@ -81,6 +85,9 @@ impl Opened {
             log => log,
         };
         let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
+        if let Some(id) = chain_id {
+            owner::record(&log_dir, id);
+        }
         #[cfg(feature = "simulation")]
         let log = log.on(config.simulated.as_ref().map(|simulated| Arc::clone(&simulated.disk)));
         let stored = Stored { dir, log: &log, chain: &chain, snapshots: &snapshots, node, knows_peers };
@@ -110,14 +117,14 @@ impl Opened {
     }
 }
 
-/// Prepares `dir` for an empty replica in the place of one whose files are gone. It has the same id and has forgotten
-/// its entries and its vote, so it counts towards no quorum until it has recovered.
+/// Records that `dir`, which may be empty, is not what the replica has used last. It has forgotten entries and its
+/// vote, so it counts towards no quorum until it has recovered.
 ///
 /// # Errors
 /// The directory cannot be written.
-pub fn replace_lost_replica(dir: &Path) -> io::Result<()> {
+pub fn mark_entries_as_lost(dir: &Path, evidence: &str) -> io::Result<()> {
     let _locked = DataDir::open(dir).map_err(io::Error::other)?;
-    Marker::lost_entries(dir).write(&format!("the replica in {} was missing", dir.display()))
+    Marker::lost_entries(dir).write(evidence)
 }
 
 /// Turns a damaged Raft log into a lost one, and keeps its files. The loss is recorded first, in case of a crash.

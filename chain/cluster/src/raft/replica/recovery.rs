@@ -13,10 +13,10 @@
 //! it has forgotten. That partner needs no confirmation, and gets its vote.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+use std::{fmt, io};
 
 use futures_util::future::join_all;
 use openraft::Raft;
@@ -26,18 +26,35 @@ use tensor_chain::NodeId;
 use tokio::sync::Notify;
 
 use crate::link::{Channel, PeerLink};
+use crate::raft::replica::Replica;
 use crate::raft::rpc::messages::{Request, Response};
 use crate::raft::rpc::network;
+use crate::raft::runtime::blocking::blocking;
 use crate::raft::runtime::marker::Marker;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{LogId, RaftNode, TypeConfig, Vote, peer};
 
 /// Whether this replica has lost entries, and how far it has recovered.
-#[derive(Debug)]
 pub(super) struct Recovery {
     marker: Marker,
     loss: Mutex<Option<Loss>>,
     has_callers: Notify,
+    before_following: OnceLock<Arc<dyn Fn() + Send + Sync>>,
+}
+
+impl fmt::Debug for Recovery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Recovery").field("loss", &self.loss).finish_non_exhaustive()
+    }
+}
+
+impl Replica {
+    /// Has `work` run whenever this replica has lost entries and is about to acknowledge new ones. Only the first call
+    /// counts.
+    #[doc(hidden)]
+    pub fn before_recovering(&self, work: impl Fn() + Send + Sync + 'static) {
+        self.inner.recovery.before_following.get_or_init(|| Arc::new(work));
+    }
 }
 
 #[derive(Debug, Default)]
@@ -68,7 +85,12 @@ impl Recovery {
             marker.write(evidence)?;
         }
         let loss = marker.read()?.map(Loss::announce);
-        Ok(Self { marker, loss: Mutex::new(loss), has_callers: Notify::new() })
+        Ok(Self {
+            marker,
+            loss: Mutex::new(loss),
+            has_callers: Notify::new(),
+            before_following: OnceLock::new(),
+        })
     }
 
     /// The evidence of a loss that has not been made up yet.
@@ -162,6 +184,11 @@ impl Recovery {
             let attempts = callers.into_iter().flatten().map(|node| confirm(&raft, &*link, node, timeout));
             let confirmed = join_all(attempts).await.into_iter().flatten().next();
 
+            if let Some(work) = self.before_following.get().filter(|_| confirmed.is_some()).cloned()
+                && blocking(move || work()).await.is_err()
+            {
+                return;
+            }
             if let Some(loss) = &mut *self.lock() {
                 loss.source = loss.source.or(confirmed);
             }

@@ -245,6 +245,7 @@ impl Replica {
             log: hold.clone(),
             disk: Arc::clone(&disk),
             counters: Arc::clone(&counters),
+            dir: config.dir.clone(),
             purged_for: None,
             every: config.look_every,
         };

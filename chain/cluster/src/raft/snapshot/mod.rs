@@ -21,7 +21,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans, sync_dir};
+use tensor_chain::atomic_io::{AtomicWriter, settle_data_dir, sweep_orphans, sync_dir};
 use tensor_chain::log::HeldLog;
 use tensor_chain::replicated::{
     Horizon, LogPosition, MayOmit, ReplicatedChain, SnapshotDraft, SnapshotHeader,
@@ -57,7 +57,7 @@ impl Snapshots {
     /// A medium that fails; a damaged snapshot that the index does not cover; a received one that cannot be installed.
     pub(super) fn open(data_dir: &Path, chain: &ReplicatedChain) -> io::Result<Self> {
         let snapshots = Self::of(data_dir);
-        settle_dir(&snapshots.dir).map_err(io::Error::other)?;
+        settle_data_dir(&snapshots.dir).map_err(io::Error::other)?;
         sweep_orphans(&snapshots.dir).map_err(io::Error::other)?;
         snapshots.receiving.begin_anew()?;
         let installing = snapshots.dir.join(INSTALLING);
@@ -157,7 +157,7 @@ impl Snapshots {
             // One that is here already, or lies elsewhere on this machine.
             let state = self.path_of(files.header.position);
             if files.state != state {
-                let mut copy = AtomicWriter::new(&state).map_err(io::Error::other)?;
+                let mut copy = AtomicWriter::for_data(&state).map_err(io::Error::other)?;
                 io::copy(&mut File::open(&files.state)?, &mut copy)?;
                 copy.commit().map_err(io::Error::other)?;
             }
@@ -228,7 +228,7 @@ impl Draft {
     /// Writes the snapshot and makes it durable, in place of those before it.
     pub(super) fn finish(self) -> io::Result<SnapshotFiles> {
         let Self { snapshot, files } = self;
-        let mut writer = BufWriter::new(AtomicWriter::new(&files.state).map_err(io::Error::other)?);
+        let mut writer = BufWriter::new(AtomicWriter::for_data(&files.state).map_err(io::Error::other)?);
         snapshot.write(&mut writer).map_err(io::Error::other)?;
         let writer = writer.into_inner().map_err(io::IntoInnerError::into_error)?;
         writer.commit().map_err(io::Error::other)?;

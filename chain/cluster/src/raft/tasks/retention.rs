@@ -1,6 +1,7 @@
 //! Aligns a node's files with the cluster's horizon: fetches missing history above it, and removes history below it.
 
 use std::error::Error;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,11 +12,13 @@ use tensor_chain::replicated::{Backfill, IncomingBase, ReplicatedChain};
 use tokio::time::sleep;
 
 use crate::raft::counters::Counters;
+use crate::raft::log::damage;
 use crate::raft::log::disk_guard::{DiskGuard, Purpose};
 use crate::raft::log::store::Hold;
 use crate::raft::rpc::outgoing_base::OutgoingBase;
 use crate::raft::rpc::retention::History;
 use crate::raft::runtime::blocking::blocking;
+use crate::raft::runtime::marker::Marker;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{LogId, Metrics, TypeConfig};
@@ -40,6 +43,7 @@ pub(in crate::raft) struct Retention {
     pub(in crate::raft) log: Hold,
     pub(in crate::raft) disk: Arc<DiskGuard>,
     pub(in crate::raft) counters: Arc<Counters>,
+    pub(in crate::raft) dir: PathBuf,
     /// The entry of the last horizon for which the Raft log was purged.
     pub(in crate::raft) purged_for: Option<u64>,
     /// Time between two steps.
@@ -109,6 +113,7 @@ impl Retention {
             return Ok(());
         }
         if self.purged_for != Some(index) {
+            self.remove_damaged_logs().await?;
             self.purge_log(index).await?;
             self.purged_for = Some(index);
         }
@@ -152,6 +157,16 @@ impl Retention {
             }
             fetched => Ok(fetched),
         }
+    }
+
+    /// Until the replica has recovered, such a log may have the only copy of an entry.
+    async fn remove_damaged_logs(&self) -> Result<(), Failure> {
+        let dir = self.dir.clone();
+        blocking(move || match Marker::lost_entries(&dir).read()? {
+            Some(_) => Err("this replica has not recovered its lost entries yet".into()),
+            None => Ok(damage::remove_set_aside(&dir)?),
+        })
+        .await?
     }
 
     /// Takes a snapshot that covers an entry, and removes the Raft log's copies of the blocks up to it.

@@ -1,14 +1,29 @@
 //! Files on Unix.
 
-use std::fs::{DirBuilder, File, Metadata, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io;
 pub(crate) use std::os::unix::fs::FileExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-/// Creates a file that must not exist yet, for writing.
-pub(crate) fn create_file(path: &Path, mode: u32) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(mode).open(path)
+/// Sets the mode of the file that the options may create.
+pub(crate) fn with_mode(options: &mut OpenOptions, mode: u32) -> &mut OpenOptions {
+    options.mode(mode)
+}
+
+/// `None` if the path cannot be examined.
+pub(crate) fn mode(path: &Path) -> Option<u32> {
+    path.metadata().ok().map(|metadata| metadata.mode())
+}
+
+/// Removes the permissions that are not allowed, if this user may.
+pub(crate) fn limit_mode(path: &Path, allowed: u32) {
+    let excess = 0o777 & !allowed;
+    if let Some(mode) = mode(path).filter(|mode| mode & excess != 0)
+        && let Err(error) = fs::set_permissions(path, Permissions::from_mode(mode & !excess))
+    {
+        tracing::debug!(path = %path.display(), %error, "cannot change the mode");
+    }
 }
 
 pub(crate) fn create_dir(path: &Path, mode: u32) -> io::Result<()> {

@@ -1,6 +1,6 @@
 //! Files on Windows. They have no modes: a new file or directory inherits the access control list of its parent.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::windows::fs::FileExt as _;
 use std::path::Path;
@@ -50,9 +50,15 @@ impl Write for Cursor<'_> {
     }
 }
 
-pub(crate) fn create_file(path: &Path, _mode: u32) -> io::Result<File> {
-    File::options().write(true).create_new(true).open(path)
+pub(crate) fn with_mode(options: &mut OpenOptions, _mode: u32) -> &mut OpenOptions {
+    options
 }
+
+pub(crate) fn mode(_path: &Path) -> Option<u32> {
+    None
+}
+
+pub(crate) fn limit_mode(_path: &Path, _allowed: u32) {}
 
 pub(crate) fn create_dir(path: &Path, _mode: u32) -> io::Result<()> {
     fs::create_dir(path)

@@ -1,7 +1,7 @@
 //! The base of a horizon, for a node that cannot make it or whose own is damaged. It comes from another member or from
 //! the operator, and counts only if it has the digest that the voters signed.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use crate::error::ChainError;
 use crate::ledger::base;
 use crate::primitives::atomic_io::sync_dir;
 use crate::primitives::platform;
+use crate::primitives::private_files::{append_to_data_file, create_data_file};
 use crate::replicated::horizon::Horizon;
 use crate::replicated::repair::SPARE_DIR;
 use crate::storage::dir::{DataDir, SEGMENTS_FORMAT};
@@ -64,7 +65,7 @@ impl IncomingBase {
         let Some(spare) = spare.filter(|spare| self.is_wanted(spare)) else {
             return Ok(Some(Backfill::Base { height, position: self.len() }));
         };
-        let copied = File::create(&path).and_then(|mut file| io::copy(&mut spare.reader(0), &mut file));
+        let copied = create_data_file(&path).and_then(|mut file| io::copy(&mut spare.reader(0), &mut file));
         Ok(copied.map(|_| None).map_err(|error| LogError::io(&path, error))?)
     }
 
@@ -78,7 +79,7 @@ impl IncomingBase {
             drop(fs::remove_file(&path));
             return Err(ChainError::unfit(&path, "a member has sent a damaged base"));
         }
-        let append = || OpenOptions::new().append(true).create(true).open(&path)?.write_all(bytes);
+        let append = || append_to_data_file(&path)?.write_all(bytes);
         Ok(append().map_err(|error| LogError::io(&path, error))?)
     }
 

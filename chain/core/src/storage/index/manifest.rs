@@ -89,11 +89,15 @@ fn read_manifest(keyspace: &Path) -> io::Result<Vec<u8>> {
         bytes => bytes,
     };
     let pointer = keyspace.join("current");
-    let (number, checksum) =
-        decode_pointer(&read(&pointer)?).map_err(|_| damaged(&pointer, "is truncated"))?;
+    let current = read(&pointer)?;
+    let (number, checksum) = decode_pointer(&current).map_err(|_| damaged(&pointer, "is truncated"))?;
 
     let path = keyspace.join(format!("v{number}"));
-    let manifest = read(&path)?;
+    let manifest = match read(&path) {
+        // An open database has moved on to the next version, and deleted this one.
+        Err(_) if read(&pointer)? != current => return read_manifest(keyspace),
+        manifest => manifest?,
+    };
     if xxh3_128(&manifest) != checksum {
         return Err(damaged(&path, "does not match its checksum"));
     }
@@ -161,4 +165,41 @@ fn checksum_of(path: &Path) -> io::Result<u128> {
 
 fn damaged(path: &Path, what: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, format!("{} {what}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Replaces the manifest as an open database does.
+    fn write_version(keyspace: &Path, number: u64) {
+        let manifest = number.to_le_bytes();
+        fs::write(keyspace.join(format!("v{number}")), manifest).unwrap();
+        let pointer = [&manifest[..], &xxh3_128(&manifest).to_le_bytes()].concat();
+        fs::write(keyspace.join("next"), pointer).unwrap();
+        fs::rename(keyspace.join("next"), keyspace.join("current")).unwrap();
+    }
+
+    #[test]
+    fn a_manifest_that_is_replaced_while_it_is_read_is_no_damage() {
+        const VERSIONS: u64 = 2_000;
+        let dir = tempfile::tempdir().unwrap();
+        let version = |number| dir.path().join(format!("v{number}"));
+        write_version(dir.path(), 0);
+
+        std::thread::scope(|scope| {
+            let database = scope.spawn(|| {
+                for number in 1..=VERSIONS {
+                    write_version(dir.path(), number);
+                    fs::remove_file(version(number - 1)).unwrap();
+                }
+            });
+            while !database.is_finished() {
+                read_manifest(dir.path()).unwrap();
+            }
+        });
+
+        fs::remove_file(version(VERSIONS)).unwrap();
+        assert_eq!(read_manifest(dir.path()).unwrap_err().kind(), ErrorKind::InvalidData);
+    }
 }

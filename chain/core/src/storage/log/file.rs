@@ -140,7 +140,7 @@ impl FileLog {
         if params.len() > MAX_PARAMS_BYTES {
             return Err(LogError::PayloadTooLarge { got: params.len() });
         }
-        let mut writer = AtomicWriter::new(&path).map_err(|error| LogError::atomic(&path, error))?;
+        let mut writer = AtomicWriter::for_data(&path).map_err(|error| LogError::atomic(&path, error))?;
         let mut write = |bytes: &[u8]| writer.write_all(bytes).map_err(|error| LogError::io(&path, error));
         let header = file_header(params);
         write(&header)?;
@@ -216,7 +216,7 @@ impl FileLog {
 fn save_tail(log: &LogReader, tail: Tail) -> Result<TornTail, LogError> {
     let (path, saved_to) = (log.path(), free_name(log.path(), tail.offset));
     let save = || {
-        let mut copy = AtomicWriter::new(&saved_to)?;
+        let mut copy = AtomicWriter::for_data(&saved_to)?;
         io::copy(&mut log.bytes_from(tail.offset).take(tail.bytes), &mut copy)?;
         copy.commit()
     };

@@ -2,7 +2,7 @@
 //!
 //! The caller must keep others from appending and from making such changes meanwhile, except where it says otherwise.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use super::segments::{self, Segment, write_segments};
 use super::{Base, BlockBytes, BlockLog, FileLog, Frame, LogError};
 use crate::primitives::atomic_io::sync_dir;
 use crate::primitives::ids::Height;
+use crate::primitives::private_files::create_data_file;
 use crate::storage::thresholds::StorageThresholds;
 
 impl FileLog {
@@ -44,7 +45,8 @@ impl FileLog {
             let (end, height) = (self.end(), Height(self.blocks.load(Ordering::Acquire)));
             if state.segment.bytes.start < end {
                 let segment = Segment::new(end..end, height, segments::path_in(&self.dir, height, end), 0);
-                let file = File::create(&segment.path).map_err(|error| LogError::io(&segment.path, error))?;
+                let file =
+                    create_data_file(&segment.path).map_err(|error| LogError::io(&segment.path, error))?;
                 self.sync_dir()?;
                 self.segments.push(segment.clone());
                 (state.medium, state.segment) = (Arc::new(file), segment);

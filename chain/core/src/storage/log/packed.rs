@@ -7,7 +7,6 @@
 //! │ file header of the log │ the base, unless the reader has it │ the log from that offset on
 //! ```
 
-use std::fs::File;
 use std::io::{self, Cursor, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use super::frame::file_header;
 use super::reader::{FILE_NAME, read_header};
 use crate::primitives::encoding::{DecodeError, Reader, Writer};
 use crate::primitives::ids::Height;
+use crate::primitives::private_files::create_data_file;
 
 const MAGIC: &[u8] = b"TCPARTLG";
 const VERSION: u16 = 1;
@@ -90,7 +90,7 @@ impl PartialLog {
     /// # Errors
     /// It is only the newest part of a backup, or an I/O error occurs.
     pub fn unpack(mut log: impl Read + Seek, dir: &Path) -> io::Result<()> {
-        let (start, mut blocks) = (log.stream_position()?, File::create(dir.join(FILE_NAME))?);
+        let (start, mut blocks) = (log.stream_position()?, create_data_file(&dir.join(FILE_NAME))?);
         match Self::read(&mut log)? {
             None => drop(log.seek(SeekFrom::Start(start))?),
             Some(partial) if !partial.has_base() => {
@@ -100,7 +100,7 @@ impl PartialLog {
                 log.seek(SeekFrom::Start(start + PREFIX_BYTES))?;
                 let mut skipped = (&mut log).take(skipped);
                 let header = read_header(&mut skipped)?;
-                io::copy(&mut skipped, &mut File::create(Base::path_in(dir, base))?)?;
+                io::copy(&mut skipped, &mut create_data_file(&Base::path_in(dir, base))?)?;
                 blocks.write_all(&header)?;
                 blocks.set_len(from)?;
                 blocks.seek(SeekFrom::End(0))?;

@@ -109,7 +109,7 @@ pub(crate) fn write_segments<E: From<LogError>>(
     while let Some(mut frame) = frames.next().transpose()? {
         let start = if frame.height == Height::GENESIS { 0 } else { frame.offset };
         let path = path_in(dir, frame.height, start);
-        let mut file = AtomicWriter::new(&path).map_err(|error| LogError::atomic(&path, error))?;
+        let mut file = AtomicWriter::for_data(&path).map_err(|error| LogError::atomic(&path, error))?;
         let mut write = |bytes: &[u8]| file.write_all(bytes).map_err(|error| LogError::io(&path, error));
         if start == 0 {
             write(&file_header(params))?;

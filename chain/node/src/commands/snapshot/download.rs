@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use tensor_chain::atomic_io::AtomicWriter;
 use tensor_chain::log::HeldLog;
-use tensor_client::wire::Problem;
+use tensor_client::wire::{Problem, Status};
 use tensor_client::{ClientConfig, ExportError, Ledger};
 use tensor_server::monitor::{CRDT_STORE_LOST_CHECK, ENTRIES_LOST_CHECK};
 use tensor_tools::interrupt::InTheMaking;
 use tensor_tools::notice;
 
+use crate::commands::cluster_status::fails;
 use crate::commands::{cluster, source};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -25,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 pub(super) struct Wanted {
     /// One that no quorum has confirmed.
     pub(super) stale: bool,
-    /// One with the live data and less history, if no node gives the whole.
+    /// One with less history or without the CRDT keys, if no node gives the whole.
     pub(super) allow_partial: bool,
 }
 
@@ -33,6 +34,8 @@ pub(super) struct Wanted {
 pub(super) struct Source {
     ledger: Ledger,
     wanted: Wanted,
+    /// Whether that node has lost its CRDT store and has not copied it from a peer yet.
+    pub(super) lacks_crdt_keys: bool,
 }
 
 /// A snapshot in a temporary file, which is removed unless it is committed.
@@ -76,8 +79,15 @@ pub(super) fn from_any_node<T>(
             ClientConfig { attempt_timeout: TIMEOUT, deadline: TIMEOUT },
         );
         let ledger = source::connect(config, &in_order, timeouts)?.with_admin_token(token);
-        warn_of_losses(config, &ledger, wanted);
-        let failure = match save(&Source { ledger, wanted: Wanted { allow_partial, ..wanted } }) {
+        let status = ledger.ask(|client| client.status()).ok();
+        let lacks_crdt_keys = status.as_ref().is_some_and(|status| fails(status, CRDT_STORE_LOST_CHECK));
+        let outcome = if lacks_crdt_keys && wanted.allow_partial && !allow_partial {
+            Err(Failed::AtNode(Failure::new(Exit::Failed, "this node has lost its CRDT store")))
+        } else {
+            status.iter().for_each(|status| warn_of_losses(config, status, wanted));
+            save(&Source { ledger, wanted: Wanted { allow_partial, ..wanted }, lacks_crdt_keys })
+        };
+        let failure = match outcome {
             Ok(saved) => return Ok(saved),
             Err(Failed::Final(failure)) => return Err(failure),
             Err(Failed::AtNode(failure)) => {
@@ -97,22 +107,19 @@ pub(super) fn from_any_node<T>(
     }
 }
 
-fn warn_of_losses(config: &Config, ledger: &Ledger, wanted: Wanted) {
-    let Ok(status) = ledger.ask(|client| client.status()) else { return };
-    let fails = |name| status.health.checks.iter().any(|check| check.name == name && check.value > 0.0);
-
-    if fails(CRDT_STORE_LOST_CHECK) {
+fn warn_of_losses(config: &Config, status: &Status, wanted: Wanted) {
+    if fails(status, CRDT_STORE_LOST_CHECK) {
         notice::warning(
             &config.local(),
             format_args!(
                 "node {:.12} has lost its CRDT store and has not copied it from a peer yet, so this snapshot may lack \
-                 CRDT keys. Keep the earlier backups",
+                 CRDT keys",
                 status.node
             ),
         );
     }
     // A stale snapshot ends at the applied index, and such a node can have later blocks.
-    if wanted.stale && fails(ENTRIES_LOST_CHECK) {
+    if wanted.stale && fails(status, ENTRIES_LOST_CHECK) {
         notice::warning(
             &config.local(),
             format_args!(

@@ -13,12 +13,13 @@ use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::verify_files::{check_format, check_genesis, check_index, check_quarantine};
 use tensor_chain::{Identity, StoreError, VerifyDepth};
 use tensor_cluster::check_replica;
-use tensor_shards::groups::{lost_shards_in, shard_dir};
+use tensor_cluster::inventory::{Finding, Item};
+use tensor_shards::groups::{shard_dir, unexpected_folders};
 
 use crate::exit::{Exit, Failure};
 use crate::node::crdt_files::{self, StoreCopy};
 use crate::node::lost_files::has_seen_members;
-use crate::node::stored_ids;
+use crate::node::{advertised, stored_ids};
 
 /// A running node may replace a file while it is read, so only a check that fails this often has found damage.
 const ATTEMPTS: usize = 3;
@@ -105,7 +106,7 @@ impl FileChecker {
         }
         self.check_identity(dir);
         self.check_inventory(dir);
-        if has("crdt") && crdt_files::lost_file(dir).is_none() {
+        if has("crdt/store.log") {
             self.check(dir, &["crdt/"], || StoreCopy::of_dir(dir));
         }
         if has("raft") || has("snapshot") {
@@ -127,23 +128,40 @@ impl FileChecker {
         }
     }
 
-    /// Names the replicas and stores that a node has recorded and no longer has.
+    /// Names the replicas and stores that are not those which the node has used last.
     fn check_inventory(&mut self, dir: &Path) {
-        let lost_shards = || {
-            lost_shards_in(dir)
-                .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", dir.display())))
-        };
+        // The check of the identity reports a damaged file.
+        let Ok((cluster, _)) = stored_ids(dir) else { return };
         if is_denied(&dir.join("inventory")) {
             return self.findings.leave_out("inventory/, which this user may not read");
         }
-        let replicas = self.check(dir, &[], lost_shards).unwrap_or_default();
-        let replicas = replicas.into_iter().map(|shard| shard_dir(dir, shard));
-        for lost in replicas.chain(crdt_files::lost_file(dir)) {
-            if self.is_audit {
-                self.warn(&lost, "is missing from this copy");
-            } else {
-                self.missing(&lost);
+
+        let replicas = || unexpected_folders(dir, cluster).map_err(|error| Failure::new(Exit::Failed, error));
+        for (shard, finding) in self.check(dir, &[], replicas).unwrap_or_default() {
+            let folder = shard_dir(dir, shard);
+            let fault = match finding {
+                Finding::Foreign(found) => found.describe(dir, Item::Replica(shard)),
+                Finding::Missing => format!("{} is missing", folder.display()),
+                _ => format!("{} is not the replica that this node has used last", folder.display()),
+            };
+            self.report(finding, fault);
+        }
+
+        if let Some(finding) = self.check(dir, &[], || crdt_files::examine(dir, cluster))
+            && let Some(fault) = crdt_files::describe(dir, finding)
+        {
+            self.report(finding, fault);
+        }
+    }
+
+    /// An auditor's copy may lack folders, and have others from different times.
+    fn report(&mut self, finding: Finding, fault: String) {
+        match finding {
+            Finding::Missing if self.is_audit => {
+                self.findings.warnings.push(format!("{fault} from this copy"))
             }
+            Finding::Earlier if self.is_audit => self.findings.warnings.push(fault),
+            _ => self.damaged(Exit::Corruption, fault),
         }
     }
 
@@ -169,7 +187,7 @@ impl FileChecker {
             owner = self.check(dir, &["cluster"], || stored_ids(dir)).map(|(_, node)| node);
         } else if has_seen_members(dir) && !self.is_audit {
             self.missing(&dir.join("cluster"));
-        } else if dir.join("ADDRESSES").exists() {
+        } else if advertised::has_run(dir) {
             self.warn(
                 &dir.join("cluster"),
                 "is missing: the node would draw a new cluster id, which its peers refuse",

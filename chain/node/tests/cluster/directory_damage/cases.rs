@@ -8,8 +8,10 @@ use std::path::{Path, PathBuf};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::contents::MARKED_VALUE;
+use super::image::copy;
 
 /// The unit in which a file's allocated size is given.
 const BLOCK_BYTES: u64 = 512;
@@ -21,6 +23,12 @@ pub enum Damage {
     Empty,
     Shorten,
     FlipBit,
+    /// A folder changes places with its like in another shard.
+    Exchange,
+    /// A folder is as it was at an earlier stop.
+    EarlierSelf,
+    /// A folder is missing, and the directory is as a release without an inventory left it.
+    RemoveBeforeUpgrade,
 }
 
 /// One damage to one file or folder.
@@ -34,7 +42,8 @@ pub struct Case {
 }
 
 /// Every damage that applies, to one path of each kind. That is the one with the marked value, or else the newest.
-pub fn list(dir: &Path) -> Vec<Case> {
+/// `earlier` is an earlier image of the directory.
+pub fn list(dir: &Path, earlier: &Path) -> Vec<Case> {
     let mut kinds = BTreeMap::<String, Vec<PathBuf>>::new();
     for path in paths_below(dir) {
         kinds.entry(kind_of(dir, &path)).or_default().push(path);
@@ -50,23 +59,57 @@ pub fn list(dir: &Path) -> Vec<Case> {
             Err(_) => &[Damage::Remove, Damage::Empty, Damage::Shorten, Damage::FlipBit],
         };
         let path = path.strip_prefix(dir).unwrap();
-        cases.extend(damages.iter().map(|&damage| Case {
-            kind: kind.clone(),
-            path: path.to_owned(),
-            damage,
-        }));
+        let misplacements = [
+            (Damage::Exchange, sibling(dir, path).is_some()),
+            (Damage::EarlierSelf, earlier.join(path).is_dir()),
+            (Damage::RemoveBeforeUpgrade, ["shards/", "shards/N/", "crdt/"].contains(&kind.as_str())),
+        ];
+        let misplacements =
+            misplacements.into_iter().filter_map(|(damage, applies)| applies.then_some(damage));
+        let case = |damage| Case { kind: kind.clone(), path: path.to_owned(), damage };
+        cases.extend(damages.iter().copied().chain(misplacements).map(case));
     }
     cases
 }
 
+/// The folder that could be mounted in the place of this one.
+fn sibling(dir: &Path, path: &Path) -> Option<PathBuf> {
+    let sibling = match path.strip_prefix("shards/1").or_else(|_| path.strip_prefix("shards/2")) {
+        Ok(inner) if path.starts_with("shards/1") => dir.join("shards/2").join(inner),
+        Ok(inner) => dir.join("shards/1").join(inner),
+        Err(_) if path == Path::new("crdt") => dir.join("shards/1"),
+        Err(_) => dir.join("shards/1").join(path),
+    };
+    sibling.is_dir().then(|| sibling.components().collect())
+}
+
+pub fn exchange(one: &Path, other: &Path) {
+    renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).unwrap();
+}
+
+/// Removes what the releases up to 0.1.4 did not write.
+pub fn remove_identities(dir: &Path) {
+    fs::remove_dir_all(dir.join("inventory")).unwrap();
+    for label in paths_below(dir).iter().filter(|path| path.ends_with("LABEL") || path.ends_with("CHAIN")) {
+        fs::remove_file(label).unwrap();
+    }
+}
+
 impl Case {
     /// Damages the path in a data directory, and returns the offset at which the damage begins.
-    pub fn inflict(&self, dir: &Path, random: &mut ChaCha8Rng) -> u64 {
+    pub fn inflict(&self, dir: &Path, earlier: &Path, random: &mut ChaCha8Rng) -> u64 {
         let path = dir.join(&self.path);
+        if self.damage == Damage::Exchange {
+            exchange(&path, &sibling(dir, &self.path).unwrap());
+            return 0;
+        }
         if path.is_dir() {
             fs::remove_dir_all(&path).unwrap();
-            if self.damage == Damage::Empty {
-                fs::create_dir(&path).unwrap();
+            match self.damage {
+                Damage::Empty => fs::create_dir(&path).unwrap(),
+                Damage::EarlierSelf => copy(&earlier.join(&self.path), &path),
+                Damage::RemoveBeforeUpgrade => remove_identities(dir),
+                _ => {}
             }
             return 0;
         }
@@ -84,6 +127,7 @@ impl Case {
                 let flipped = content[offset as usize] ^ (1 << (random.next_u32() % 8));
                 file.write_all_at(&[flipped], offset).map(|()| offset)
             }
+            damage => panic!("{damage:?} is for folders"),
         }
         .unwrap()
     }

@@ -46,6 +46,7 @@ impl Images {
         images.contents.write_filler(&images.cluster);
         // The first search of a process saves the vector index.
         images.stop_all(End::Stopped);
+        copy(&images.cluster.nodes[VICTIM].dir, &images.earlier());
         (0..nodes).for_each(|node| images.cluster.start(node));
         for node in &images.cluster.nodes {
             await_that("the node has everything", || images.contents.check_first(&node.http).is_ok());
@@ -64,6 +65,11 @@ impl Images {
     /// The copy of a node's directory.
     pub fn path(&self, node: usize, end: End) -> PathBuf {
         self.cluster.nodes[node].dir.with_extension(format!("{end:?}"))
+    }
+
+    /// The copy of the victim's directory from before the last transaction.
+    pub fn earlier(&self) -> PathBuf {
+        self.cluster.nodes[VICTIM].dir.with_extension("earlier")
     }
 
     /// Ends all nodes, and puts their directories back.
@@ -117,6 +123,6 @@ impl Images {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }

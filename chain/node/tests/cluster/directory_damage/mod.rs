@@ -5,11 +5,12 @@
 //! * An operator only starts nodes, and restarts one that asks for it.
 //!
 //! The kinds come from a listing of the directory, so a new one has to recover until it is classified here.
-//! `DAMAGE_CASES` says how many cases each test draws, and `DAMAGE_KIND` keeps only the kinds that contain a text.
+//! `DAMAGE_CASES` says how many cases each test draws, and `DAMAGE_KIND` keeps those whose kind or damage has a text.
 
 mod cases;
 mod contents;
 mod image;
+mod misplaced;
 mod reports;
 
 use std::time::Instant;
@@ -25,8 +26,13 @@ use crate::http::try_send;
 use crate::process::{DEADLINE, Ended, await_within, seed, tensorchain};
 
 /// The cases that every run includes, if the directory has their kind.
-const ALWAYS: [(&str, Damage, End); 7] = [
+const ALWAYS: [(&str, Damage, End); 12] = [
     ("shards/N/", Damage::Remove, End::Stopped),
+    ("shards/N/", Damage::Exchange, End::Stopped),
+    ("shards/N/", Damage::EarlierSelf, End::Killed),
+    ("shards/N/", Damage::RemoveBeforeUpgrade, End::Stopped),
+    ("shards/N/raft/", Damage::Exchange, End::Killed),
+    ("crdt/", Damage::RemoveBeforeUpgrade, End::Stopped),
     ("crdt/store.log", Damage::Remove, End::Stopped),
     ("index/N/fjall/keyspaces/1/tables/N", Damage::FlipBit, End::Stopped),
     ("index/N/fjall/N.jnl", Damage::Remove, End::Killed),
@@ -50,6 +56,8 @@ fn expectation(case: &Case, end: End, has_peers: bool) -> Expectation {
     match case.kind.trim_prefix("shards/N/") {
         // These say what the directory is, and whose.
         "FORMAT" | "REPLICATED" | "cluster" | "identity.key" => Expectation::MayRefuse,
+        "" | "crdt/" | "raft/" | "snapshot/" if case.damage == Damage::Exchange => Expectation::MayRefuse,
+        "LABEL" | "crdt/LABEL" => recovers_from_peers,
         // One bit can make it the version of a later release.
         "raft/FORMAT" if case.damage == Damage::FlipBit => Expectation::MayRefuse,
         // A peer's copy of a block is accepted only if what is left of the log confirms it.
@@ -127,10 +135,7 @@ impl Images {
 
         let answers = self.answers(VICTIM)?;
         let alarms = self.alarms();
-        if alarms.contains("restart this node") {
-            self.cluster.discard(VICTIM);
-            self.cluster.try_start(VICTIM, &[]).map_err(|ended| ended.said)?;
-        } else if !alarms.is_empty() && expectation == Expectation::MayRefuse {
+        if !alarms.is_empty() && !alarms.contains("index_damaged") && expectation == Expectation::MayRefuse {
             return Ok(Ok(Outcome::Refused(alarms)));
         }
         if let Err(refusal) = answers {
@@ -167,12 +172,13 @@ impl Images {
         critical.map(|check| format!("{}: {}", check["name"], check["what"])).collect()
     }
 
-    /// A node that exits must use code 20, and name a file or the remedy.
+    /// A node that exits must name a file and use code 20, or else ask for a restart with a code that gets one.
     fn refusal(&self, ended: &Ended) -> Result<Outcome, String> {
         let last_line = ended.said.lines().last().unwrap_or_default();
         let dir = self.cluster.nodes[VICTIM].dir.to_str().unwrap();
-        let is_named = last_line.contains(dir) || last_line.contains("start the node again");
-        if ended.status.code() == Some(20) && is_named && !ended.said.contains("panicked") {
+        let code = if last_line.contains("start the node again") { 1 } else { 20 };
+        let is_named = last_line.contains(dir) || code == 1;
+        if ended.status.code() == Some(code) && is_named && !ended.said.contains("panicked") {
             return Ok(Outcome::Refused(last_line.to_owned()));
         }
         Err(format!("{}: {}", ended.status, ended.said))
@@ -187,8 +193,12 @@ fn draw(images: &Images, random: &mut ChaCha8Rng) -> Vec<(Case, End)> {
     let wanted = std::env::var("DAMAGE_KIND").unwrap_or_default();
     let mut cases = Vec::new();
     for end in [End::Killed, End::Stopped] {
-        let listed = cases::list(&images.path(VICTIM, end)).into_iter();
-        cases.extend(listed.filter(|case| case.kind.contains(&wanted)).map(|case| (case, end)));
+        let listed = cases::list(&images.path(VICTIM, end), &images.earlier()).into_iter();
+        cases.extend(
+            listed
+                .filter(|case| format!("{} {:?}", case.kind, case.damage).contains(&wanted))
+                .map(|case| (case, end)),
+        );
     }
 
     // A cluster without shards has the same files outside `shards/`.
@@ -213,7 +223,7 @@ fn damage_each_kind(nodes: usize, shards: u16) {
             continue;
         }
         images.restore(end);
-        let offset = case.inflict(&images.cluster.nodes[VICTIM].dir, &mut random);
+        let offset = case.inflict(&images.cluster.nodes[VICTIM].dir, &images.earlier(), &mut random);
 
         let failure = match images.run(expectation) {
             Ok(Outcome::Refused(cause)) if expectation == Expectation::Recovers => {
@@ -239,7 +249,7 @@ fn a_sole_node_recovers_or_refuses() {
 #[test]
 #[ignore = "slow tier"]
 fn a_sole_node_with_shards_recovers_or_refuses() {
-    damage_each_kind(1, 2);
+    damage_each_kind(1, 3);
 }
 
 #[test]
@@ -251,5 +261,5 @@ fn one_of_three_nodes_recovers_or_refuses() {
 #[test]
 #[ignore = "slow tier"]
 fn one_of_three_nodes_with_shards_recovers_or_refuses() {
-    damage_each_kind(3, 2);
+    damage_each_kind(3, 3);
 }

@@ -12,17 +12,16 @@ use super::cases::{self, Damage};
 use super::contents::{Contents, DIMENSION, Shortfall};
 use super::image::{End, Images, VICTIM};
 use crate::disk::files_below;
-use crate::http::send;
 use crate::operations::get;
 use crate::process::{Cluster, Setup, await_that, tensorchain};
 use crate::shards::await_voters;
 
-fn verify(dir: &Path) -> Output {
+pub fn verify(dir: &Path) -> Output {
     tensorchain(&["verify", "--full"]).arg(dir).output().unwrap()
 }
 
 #[track_caller]
-fn assert_verify_names(dir: &Path, damaged: &Path) {
+pub fn assert_verify_names(dir: &Path, damaged: &Path) {
     let output = verify(dir);
     assert_eq!(output.status.code(), Some(20), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains(damaged.to_str().unwrap()), "{output:?}");
@@ -47,33 +46,34 @@ fn invert(path: &Path, offsets: impl IntoIterator<Item = u64>) {
     file.set_modified(modified).unwrap();
 }
 
-/// A cluster with two shards, whose node 0 has applied a transaction across them.
-fn with_two_shards(nodes: usize) -> (Cluster, Contents) {
+/// A cluster whose node 0 has applied a transaction across all shards.
+pub fn with_shards(shards: u16, nodes: usize) -> (Cluster, Contents) {
     let setup = Setup { env: vec![("TENSORCHAIN_TIMING", "default")], ..Setup::default() };
-    let cluster = Cluster::initialized_with(&["--dim", DIMENSION, "--shards", "2"], nodes, setup);
+    let cluster =
+        Cluster::initialized_with(&["--dim", DIMENSION, "--shards", &shards.to_string()], nodes, setup);
     await_voters(&cluster, nodes);
 
-    let contents = Contents { shards: 2 };
+    let contents = Contents { shards };
     contents.write_first(&cluster);
     contents.write_last(&cluster);
     await_everything(&cluster, contents, 0);
     (cluster, contents)
 }
 
-fn await_everything(cluster: &Cluster, contents: Contents, node: usize) {
+pub fn await_everything(cluster: &Cluster, contents: Contents, node: usize) {
     await_that("the node has everything", || contents.check(&cluster.nodes[node].http).is_ok());
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn what_an_old_or_a_restored_directory_lacks_is_named_until_it_is_back() {
-    let (mut old, contents) = with_two_shards(1);
+    let (mut old, contents) = with_shards(2, 1);
     let backup = old.nodes[0].dir.with_extension("backup");
     old.run(&["snapshot", "save", backup.to_str().unwrap()]);
 
     // As earlier releases leave it.
     old.terminate(0);
-    fs::remove_dir_all(old.nodes[0].dir.join("inventory")).unwrap();
+    cases::remove_identities(&old.nodes[0].dir);
     old.start(0);
 
     for mut cluster in [old, Cluster::restored(&backup, Setup::default())] {
@@ -99,7 +99,7 @@ fn what_an_old_or_a_restored_directory_lacks_is_named_until_it_is_back() {
 #[test]
 #[ignore = "slow tier"]
 fn one_of_two_voters_gets_a_missing_shard_from_its_partner() {
-    let (mut cluster, contents) = with_two_shards(2);
+    let (mut cluster, contents) = with_shards(2, 2);
     (0..2).for_each(|node| cluster.kill(node));
     fs::remove_dir_all(cluster.nodes[0].dir.join("shards/1")).unwrap();
 
@@ -112,7 +112,7 @@ fn one_of_two_voters_gets_a_missing_shard_from_its_partner() {
 #[test]
 #[ignore = "slow tier"]
 fn a_lost_crdt_store_is_reported_until_a_peer_has_filled_the_new_one() {
-    let (mut cluster, contents) = with_two_shards(2);
+    let (mut cluster, contents) = with_shards(2, 2);
     await_everything(&cluster, contents, 1);
     (0..2).for_each(|node| cluster.terminate(node));
     fs::remove_dir_all(cluster.nodes[0].dir.join("crdt")).unwrap();
@@ -141,7 +141,7 @@ fn a_lost_crdt_store_is_reported_until_a_peer_has_filled_the_new_one() {
 #[test]
 #[ignore = "slow tier"]
 fn a_shard_that_no_node_has_fails_a_check_even_without_a_record() {
-    let (mut cluster, _) = with_two_shards(2);
+    let (mut cluster, _) = with_shards(2, 2);
     for node in 0..2 {
         cluster.terminate(node);
         for name in ["shards/1", "inventory"] {
@@ -155,14 +155,14 @@ fn a_shard_that_no_node_has_fails_a_check_even_without_a_record() {
     await_that("the status warns of the shard", || {
         let status =
             tensorchain(&["cluster", "status", "--endpoint", &cluster.endpoint(0)]).output().unwrap();
-        String::from_utf8_lossy(&status.stdout).contains("a shard may have no quorum")
+        String::from_utf8_lossy(&status.stdout).contains("put its folders back")
     });
 }
 
 #[test]
 #[ignore = "slow tier"]
-fn damaged_raft_logs_on_two_nodes_are_kept_and_stop_no_shard() {
-    let (mut cluster, contents) = with_two_shards(3);
+fn damaged_raft_logs_on_two_nodes_are_kept_until_a_pruning_and_stop_no_shard() {
+    let (mut cluster, contents) = with_shards(2, 3);
     await_everything(&cluster, contents, 1);
     (0..3).for_each(|node| cluster.terminate(node));
     let replicas = [cluster.nodes[0].dir.clone(), cluster.nodes[1].dir.join("shards/1")];
@@ -178,6 +178,11 @@ fn damaged_raft_logs_on_two_nodes_are_kept_and_stop_no_shard() {
         await_everything(&cluster, contents, node);
         assert!(fs::read(replicas[node].join("raft.damaged-1").join(name)).unwrap() == bytes);
     }
+
+    await_that("the history is pruned", || cluster.try_run(&["prune", "--before", "2999-01-01"]).is_ok());
+    await_that("the damaged logs are gone", || {
+        !replicas.iter().any(|dir| dir.join("raft.damaged-1").exists())
+    });
 }
 
 #[test]
@@ -188,21 +193,22 @@ fn a_damaged_table_is_named_by_verify_and_by_the_node_and_is_rebuilt() {
     let address = images.cluster.nodes[VICTIM].http.clone();
     let is_flipped_table =
         |case: &cases::Case| case.kind.ends_with("keyspaces/1/tables/N") && case.damage == Damage::FlipBit;
-    let case = cases::list(&images.path(VICTIM, End::Stopped)).into_iter().find(is_flipped_table).unwrap();
+    let case = cases::list(&images.path(VICTIM, End::Stopped), &images.earlier())
+        .into_iter()
+        .find(is_flipped_table)
+        .unwrap();
     assert!(verify(&dir).status.success());
-    case.inflict(&dir, &mut ChaCha8Rng::seed_from_u64(0));
+    case.inflict(&dir, &images.earlier(), &mut ChaCha8Rng::seed_from_u64(0));
     assert_verify_names(&dir, &dir.join(&case.path));
 
     images.cluster.start(VICTIM);
-    await_that("a read meets the damage", || match images.contents.check(&address) {
-        Err(Shortfall::Refused(refusal)) => refusal.contains("damaged"),
+    await_that("a read meets the damage, and the node ends", || match images.contents.check(&address) {
+        Err(Shortfall::Refused(_)) => images.cluster.has_ended(VICTIM),
         answers => panic!("{answers:?}"),
     });
-    assert_eq!(["/health", "/readyz"].map(|path| send(&address, "GET", path, &[], "").0), [503; 2]);
-    assert!(get(&address, "/metrics").contains("\ntensorchain_index_damaged 1\n"));
-    assert!(images.cluster.nodes[VICTIM].said().contains("the index is damaged"));
+    let ended = images.cluster.await_end(VICTIM);
+    assert!(ended.status.code() == Some(1) && ended.said.contains("the index is damaged"), "{ended:?}");
 
-    images.cluster.kill(VICTIM);
     images.cluster.start(VICTIM);
     await_everything(&images.cluster, images.contents, VICTIM);
     images.cluster.await_status(0);

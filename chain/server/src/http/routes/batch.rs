@@ -10,12 +10,13 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use tensor_client::text::Data;
-use tensor_client::wire::{self, Kind, Outcome, Outcomes, Problem, WriteBatch, WriteBatches};
+use tensor_client::wire::{self, Kind, Outcome, Outcomes, Problem};
 use tensor_cluster::api::{SessionRequest, Write};
 use tensor_kernels::DeltaVector;
 use tensor_shards::cut::Cut;
 use tensor_shards::map::{ROOT, ShardId};
 
+use super::steps::{Batch, Batches};
 use super::{conflict, kv};
 use crate::http::body::Json;
 use crate::http::dispatch::Named;
@@ -99,7 +100,7 @@ pub(super) async fn begin(
 /// Commits a batch of operations atomically.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/batch", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = WriteBatch, responses(
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::WriteBatch, responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 400, description = "The operations are invalid", body = wire::ProblemBody),
     (status = 409, description = "Conflict with another commit, a failed precondition, or a broken rule of the contract", body = wire::ProblemBody),
@@ -110,9 +111,9 @@ pub(super) async fn batch(
     State(service): State<Arc<Service>>,
     named: Named,
     session: Session,
-    Json(batch): Json<WriteBatch>,
+    Json(batch): Json<Batch>,
 ) -> Result<Response, Refusal> {
-    commit(&service, named, session, batch).await
+    commit(&service, named, session, batch.into_changeset()?).await
 }
 
 /// Commits one batch, and responds with its receipt or its explained refusal.
@@ -120,23 +121,22 @@ pub(super) async fn commit(
     service: &Service,
     Named(shard): Named,
     Session(session): Session,
-    batch: WriteBatch,
+    changeset: Changeset,
 ) -> Result<Response, Refusal> {
-    let changeset = checked(service, shard, batch)?;
+    check_shard(service, shard, &changeset)?;
     let delta = conflict::delta_at_risk(&changeset);
     respond(service, service.commit(Write { changeset, session }).await?, session, delta).await
 }
 
-/// The changeset of a batch, if all its keys are in the shard that is named. A begin height needs one.
-fn checked(service: &Service, shard: Option<ShardId>, batch: WriteBatch) -> Result<Changeset, Refusal> {
-    let changeset = batch.into_changeset()?;
+/// Checks that all keys of a batch are in the shard that is named. A begin height needs one.
+fn check_shard(service: &Service, shard: Option<ShardId>, changeset: &Changeset) -> Result<(), Refusal> {
     if shard.is_some() {
         let mut keys = changeset.writes().into_iter().chain(changeset.reads().iter().map(String::as_str));
         keys.try_for_each(|key| check_key(service, key, shard))?;
     } else if changeset.begin_height().is_some() && service.sharded().is_some() {
         return Err(needs_shard("`begin_height`", Some("send the token of /v1/begin to /v1/tx")));
     }
-    Ok(changeset)
+    Ok(())
 }
 
 /// The receipt of a write, or its explained refusal.
@@ -162,7 +162,7 @@ pub(super) async fn respond(
 /// session retries the request, batches that were already applied return their earlier results.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/batches", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = WriteBatches, responses(
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = wire::WriteBatches, responses(
     (status = 200, description = "One result per batch", body = Outcomes),
     (status = 400, description = "No batches, or too many", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
@@ -171,7 +171,7 @@ pub(super) async fn batches(
     State(service): State<Arc<Service>>,
     Named(shard): Named,
     Session(session): Session,
-    Json(WriteBatches { batches }): Json<WriteBatches>,
+    Json(Batches { batches }): Json<Batches>,
 ) -> Result<Answer<Outcomes>, Refusal> {
     let count = batches.len();
     if !(1..=MAX_BLOCK_TRANSACTIONS).contains(&count) {
@@ -182,8 +182,9 @@ pub(super) async fn batches(
         return Err(invalid(wire::SEQUENCE_HEADER, reason));
     }
     let mut writes: Vec<Write> = Vec::with_capacity(count);
-    let mut parse = |(number, batch): (u64, WriteBatch)| {
-        let changeset = checked(&service, shard, batch)?;
+    let mut parse = |(number, batch): (u64, Batch)| {
+        let changeset = batch.into_changeset()?;
+        check_shard(&service, shard, &changeset)?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
         let delta = conflict::delta_at_risk(&changeset);
         writes.push(Write { changeset, session });

@@ -10,6 +10,7 @@ use tensor_chain::{Changeset, Height};
 use tensor_client::wire::{self, Problem, ProblemBody};
 use tensor_kernels::DeltaVector;
 
+use super::steps::Batch;
 use crate::http::body::Json;
 use crate::http::request::Params;
 use crate::service::refusal::{Refusal, invalid};
@@ -71,7 +72,7 @@ pub(super) struct ConflictParams {
 pub(super) async fn explain(
     State(service): State<Arc<Service>>,
     Params(ConflictParams { with, consistency }): Params<ConflictParams>,
-    Json(batch): Json<wire::WriteBatch>,
+    Json(batch): Json<Batch>,
 ) -> Result<Answer<wire::Conflict>, Refusal> {
     let delta = batch.into_changeset()?.supplied_delta().cloned();
     let delta = delta.ok_or_else(|| invalid("embedding", "missing; only supplied deltas conflict"))?;

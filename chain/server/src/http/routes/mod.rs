@@ -21,6 +21,7 @@ mod retention;
 mod search;
 mod shards;
 mod sql;
+mod steps;
 mod tokens;
 mod transactions;
 mod vectors;

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use axum::Json as Answer;
 use axum::extract::State;
 use axum::response::Response;
-use tensor_client::wire::{self, PendingTx, WriteBatch};
+use tensor_client::wire::{self, PendingTx};
 use tensor_cluster::api::Write;
 use tensor_shards::cut::Cut;
 use tensor_shards::driver::InFlight;
 use tensor_shards::map::ROOT;
 
 use super::audit::NoParams;
+use super::steps::{Batch, Tx};
 use super::{batch, conflict};
 use crate::http::body::Json;
 use crate::http::request::{Params, Session};
@@ -29,7 +30,7 @@ use crate::service::{Service, ledger};
 pub(super) async fn commit(
     State(service): State<Arc<Service>>,
     Session(session): Session,
-    Json(wire::Tx { begin, reads, ops, embedding, priority, .. }): Json<wire::Tx>,
+    Json(Tx { begin, reads, ops, embedding, priority }): Json<Tx>,
 ) -> Result<Response, Refusal> {
     let begin =
         begin.map(|token| token.parse::<Cut>().map_err(|error| invalid("begin", error))).transpose()?;
@@ -37,8 +38,7 @@ pub(super) async fn commit(
         return Err(invalid("reads", "needs begin, the token of the state in which the keys were read"));
     }
     let height = begin.as_ref().map(|cut| ledger::height_in(&service, "begin", cut, ROOT)).transpose()?;
-    let mut batch = WriteBatch::new(ops);
-    (batch.begin_height, batch.reads, batch.embedding) = (height.map(|height| height.0), reads, embedding);
+    let batch = Batch { begin_height: height.map(|height| height.0), reads, ops, embedding };
     let changeset = batch.into_changeset()?;
     let delta = conflict::delta_at_risk(&changeset);
     let verdict =

@@ -88,7 +88,7 @@ pub(super) async fn add(
     Json(add): Json<wire::Add>,
 ) -> Result<Response, Refusal> {
     validated(&service, add.vector.clone())?;
-    batch::commit(&service, named, session, add.into_batch(key)).await
+    batch::commit(&service, named, session, add.into_batch(key).into_changeset()?).await
 }
 
 /// Finds the keys whose vectors are nearest to a query: the exact k best, ties by key. With shards, each result

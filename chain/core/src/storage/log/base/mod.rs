@@ -268,7 +268,7 @@ impl Base {
     pub(crate) fn copy_into(self: &Arc<Self>, dir: &Path) -> Result<(), LogError> {
         let path = Self::path_in(dir, self.height());
         let copy = || {
-            let mut file = AtomicWriter::new(&path)?;
+            let mut file = AtomicWriter::for_data(&path)?;
             io::copy(&mut self.reader(0), &mut file)?;
             file.commit()
         };
