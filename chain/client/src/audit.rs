@@ -44,9 +44,17 @@ impl Client {
     /// Returns a proof that the block at `height` wrote a key, under a signed checkpoint.
     ///
     /// # Errors
-    /// The block does not exist or does not write the key. Otherwise as [`checkpoint`](Self::checkpoint).
+    /// The transaction wrote other keys too. Otherwise as [`prove_transaction`](Self::prove_transaction).
     pub async fn prove_write(&self, key: &str, height: u64) -> Result<BlockProof, ClientError> {
         self.parsed(format!("/v1/audit/proof/{}?write={height}", encoded(key))).await
+    }
+
+    /// Like [`prove_write`](Self::prove_write), and discloses all else that the key's transaction wrote.
+    ///
+    /// # Errors
+    /// The block does not exist or does not write the key. Otherwise as [`checkpoint`](Self::checkpoint).
+    pub async fn prove_transaction(&self, key: &str, height: u64) -> Result<BlockProof, ClientError> {
+        self.parsed(format!("/v1/audit/proof/{}?write={height}&whole_transaction=true", encoded(key))).await
     }
 
     /// Returns a new checkpoint, with a proof that it extends the checkpoint of `old_size` blocks.

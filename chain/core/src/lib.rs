@@ -86,8 +86,8 @@ pub use model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
 #[doc(hidden)]
 pub use model::import_keys::{MAX_IMPORT_TAG_BYTES, check_import_keys};
 pub use model::operation::{
-    BEGIN_WINDOW, IMPORT_KEY_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, MAX_EMBED_DIM, MAX_KEY_BYTES,
-    MAX_VALUE_BYTES, Operation, TransactionError,
+    BEGIN_WINDOW, IMPORT_KEY_PREFIX, IMPORT_VALUE_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS,
+    MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, TransactionError,
 };
 pub use model::parameters::Parameters;
 pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, Rejection};

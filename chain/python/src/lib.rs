@@ -76,7 +76,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
     module.add_function(wrap_pyfunction!(read::read_texts, module)?)?;
     module.add_function(wrap_pyfunction!(index::plain_ids, module)?)?;
-    module.add_function(wrap_pyfunction!(rows::fixed_point_warnings, module)?)?;
+    module.add_function(wrap_pyfunction!(rows::storage_fault, module)?)?;
     module.add_function(wrap_pyfunction!(search::search, module)?)?;
     module.add_function(wrap_pyfunction!(spelling::align, module)?)?;
     module.add_function(wrap_pyfunction!(spelling::spell, module)?)?;

@@ -7,9 +7,11 @@ use numpy::{
 };
 use pyo3::prelude::*;
 use tensor_datasets::tasks::RowsView;
+use tensor_datasets::tasks::coarse_column;
 use tensor_kernels::{
     BitView, ByteView, DenseView, FloatSlice, HalfView, KernelError, SearchRows, SparseBatch, f16,
 };
+use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::error::{Error, Result};
 use crate::int8::Scales;
@@ -64,10 +66,17 @@ impl<'py> PyRows<'py> {
     }
 }
 
-/// The columns of dense rows that a ledger would store coarsely.
+/// Why a ledger cannot store these dense rows as vectors, if it cannot.
 #[pyfunction]
-pub(crate) fn fixed_point_warnings(rows: PyRows<'_>, names: Vec<String>) -> Result<Vec<String>> {
-    Ok(tensor_datasets::tasks::fixed_point_warnings(RowsView::Dense(rows.borrow()?.dense()?), &names))
+pub(crate) fn storage_fault(rows: PyRows<'_>, names: Vec<String>) -> Result<Option<String>> {
+    let rows = rows.borrow()?;
+    let rows = rows.dense()?;
+    let of_row = |row| {
+        let stored =
+            SparseVec::from_dense(rows.row(row)).and_then(|vector| DeltaVector::for_storage(&vector));
+        stored.err().map(|error| format!("row {row}: {error}"))
+    };
+    Ok(coarse_column(RowsView::Dense(rows), &names).or_else(|| (0..rows.rows()).find_map(of_row)))
 }
 
 /// Rows that are not validated yet.

@@ -6,20 +6,19 @@ use crate::tasks::RowsView;
 
 /// A column is coarse if its error exceeds this share of its range.
 const COARSE: f32 = 0.01;
-/// From this many unnamed columns on, rows are taken for embeddings. Models leave a few columns near zero, which carry
-/// nothing.
+/// From this many columns on, rows are taken for embeddings if the columns are only numbered. Models leave a few near
+/// zero, which carry nothing.
 const EMBEDDING_DIM: usize = 64;
-/// Columns that get a warning of their own.
-const MAX_WARNINGS: usize = 3;
 
-/// A warning for each column that storing in a ledger rounds coarsely, so that different values become equal.
+/// Describes the first column that storing in a ledger would round so coarsely that different values become equal.
 ///
 /// All components of a stored vector share one scale, so this happens to small values beside large ones. `names` may
 /// be empty.
 #[must_use]
-pub fn fixed_point_warnings(rows: RowsView<'_>, names: &[String]) -> Vec<String> {
-    if names.is_empty() && rows.dim() >= EMBEDDING_DIM {
-        return Vec::new();
+pub fn coarse_column(rows: RowsView<'_>, names: &[String]) -> Option<String> {
+    let is_numbered = |name: &String| name.ends_with(|last: char| last.is_ascii_digit());
+    if rows.dim() >= EMBEDDING_DIM && names.iter().all(is_numbered) {
+        return None;
     }
     let (mut low, mut high) = (vec![f32::MAX; rows.dim()], vec![f32::MIN; rows.dim()]);
     for row in 0..rows.rows() {
@@ -46,7 +45,7 @@ pub fn fixed_point_warnings(rows: RowsView<'_>, names: &[String]) -> Vec<String>
     let is_at_risk: Vec<bool> =
         low.iter().zip(&high).map(|(low, high)| low < high && (high - low) * COARSE < step).collect();
     if !is_at_risk.contains(&true) {
-        return Vec::new();
+        return None;
     }
     // For each column: the largest error, the last value with its stored form, and two values that became equal.
     let mut seen = vec![(0.0_f32, None, None); rows.dim()];
@@ -69,23 +68,25 @@ pub fn fixed_point_warnings(rows: RowsView<'_>, names: &[String]) -> Vec<String>
             *merged = merged.or(equal.map(|(other, _)| [other, value, kept]));
         }
     }
-    let warning = |(at, &(error, _, merged)): (usize, &(f32, _, Option<[f32; 3]>))| {
+    let describe = |(at, &(error, _, merged)): (usize, &(f32, _, Option<[f32; 3]>))| {
         let range = high[at] - low[at];
         // Rows that are not neighbours may be the ones that merge, so a gross error counts by itself. Two rows can be
         // close by chance.
         let gross = if rows.rows() > 2 { range } else { range.max(high[at]).max(-low[at]) };
         let example = match merged {
-            Some([a, b, kept]) if error > range * COARSE => format!("{a} and {b} are both stored as {kept}"),
+            Some([a, b, kept]) if error > range * COARSE => {
+                format!("{a} and {b} would both be stored as {kept}")
+            }
             _ if range > 0.0 && error > gross => {
-                format!("values are stored with an error of up to {error}")
+                format!("values would be stored with an error of up to {error}")
             }
             _ => return None,
         };
         let name = names.get(at).map_or_else(|| at.to_string(), |name| format!("`{name}`"));
         Some(format!(
-            "column {name}: {example}, because the components of a vector share one 16-bit scale; bring the \
-             columns to similar magnitudes"
+            "column {name}: {example}, because the components of a vector share one 16-bit scale; scale the \
+             columns to similar magnitudes, or store the numbers as values"
         ))
     };
-    seen.iter().enumerate().filter_map(warning).take(MAX_WARNINGS).collect()
+    seen.iter().enumerate().find_map(describe)
 }

@@ -41,7 +41,7 @@ pub use duplicates::{
     DuplicateOptions, Duplicates, FoundDuplicates, Limits, duplicates, duplicates_in_store,
     duplicates_within, least_working_memory,
 };
-pub use fixed_point::fixed_point_warnings;
+pub use fixed_point::coarse_column;
 pub use frontend::{Frontend, SearchStages};
 pub use groups::{LargestGroup, Linkage, groups};
 pub use kmeans::{Clustering, kmeans};

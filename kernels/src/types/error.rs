@@ -118,6 +118,19 @@ pub enum KernelError {
         /// The largest magnitude that can be held.
         limit: f32,
     },
+    /// A component that 16-bit fixed point cannot hold beside a much larger one.
+    #[error(
+        "the value {got} at position {position} would be stored as {stored}, because the components of a vector share \
+         one 16-bit scale; scale the columns to similar magnitudes, or store the numbers as a value"
+    )]
+    TooCoarse {
+        /// Position in the vector.
+        position: usize,
+        /// The component.
+        got: f32,
+        /// What rounding makes of it.
+        stored: f32,
+    },
     /// An f64 value that would round to an infinite f32.
     #[error("value {got:e} at position {position} exceeds the range of f32; scale the rows down")]
     BeyondF32 {

@@ -134,7 +134,7 @@ impl WriteBatch {
             return Err(Problem::InvalidRequest { what: "reads".to_owned(), reason });
         }
         let steps = steps.collect::<Result<_, _>>()?;
-        let delta = embedding.map(fixed_point).transpose()?;
+        let delta = embedding.map(rounded_delta).transpose()?;
         Changeset::from_steps(begin_height.map(Height), reads.into_iter().collect(), steps, delta)
             .map_err(failed)
     }
@@ -180,6 +180,11 @@ impl WriteOperation {
 }
 
 pub(crate) fn fixed_point(vector: Vector) -> Result<DeltaVector, Problem> {
+    DeltaVector::for_storage(&vector.into_sparse().map_err(failed)?).map_err(failed)
+}
+
+/// Only the direction of a transaction's delta counts, so small components may be lost.
+fn rounded_delta(vector: Vector) -> Result<DeltaVector, Problem> {
     DeltaVector::from_sparse(&vector.into_sparse().map_err(failed)?).map_err(failed)
 }
 

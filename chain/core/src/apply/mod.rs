@@ -21,6 +21,7 @@ mod window;
 
 use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
 
+pub(crate) use additions::LossySums;
 pub(crate) use window::Window;
 
 use crate::apply::abort::Abort;
@@ -79,6 +80,7 @@ pub(crate) fn validate(
     head: &Head,
     state: State<'_>,
     window: Window,
+    lossy: LossySums,
     batch: Vec<Changeset>,
 ) -> Result<Validated, ApplyError> {
     let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
@@ -97,7 +99,7 @@ pub(crate) fn validate(
                 check_keys(changeset, head, &mut effects, state.index)?;
                 classes.merges(row, height)?
             };
-            let (resolved, merges) = additions::resolve(changeset, merges, &mut effects, state)?;
+            let (resolved, merges) = additions::resolve(changeset, merges, lossy, &mut effects, state)?;
             let duplicates = merges.iter().filter(|merge| !merge.applied).count();
             let left_out = duplicates == resolved.transactions().len();
             if !left_out {
@@ -275,9 +277,15 @@ mod tests {
             changeset(delete("b"), [3.0, 0.0]), // like the second, which does
             changeset(delete("c"), [0.0, 1.0]),
         ];
-        let validated =
-            validate(&rules, &head, State { index: &index, blocks: &log }, Window::ForDeltas, batch.clone())
-                .unwrap();
+        let validated = validate(
+            &rules,
+            &head,
+            State { index: &index, blocks: &log },
+            Window::ForDeltas,
+            LossySums::Refuse,
+            batch.clone(),
+        )
+        .unwrap();
         assert_matches!(validated.verdicts[0], Err(Refusal::Rejected(Rejection::KeyAbsent { .. })));
         assert_eq!(validated.verdicts[1], Ok(Accepted::default()));
         assert_matches!(
@@ -297,9 +305,15 @@ mod tests {
         let stamp = || ProposerSignature::sign(&Identity::from_bytes(&[1; 32]), ChainId::default(), 7, &[]);
         let block = || {
             let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
-            let validated =
-                validate(&rules, &head, State { index: &index, blocks: &log }, Window::ForDeltas, batch)
-                    .unwrap();
+            let validated = validate(
+                &rules,
+                &head,
+                State { index: &index, blocks: &log },
+                Window::ForDeltas,
+                LossySums::Refuse,
+                batch,
+            )
+            .unwrap();
             let summary = |accepted: &_| Summary::of(&rules, stamp(), accepted);
             link(&rules, &head, &index, validated, summary, StateTree::default()).unwrap().block
         };

@@ -2,7 +2,7 @@
 //! nodes, index rebuilds and full verification.
 
 use crate::apply::head::{Head, Rules};
-use crate::apply::{self, Applied, Summary, Window};
+use crate::apply::{self, Applied, LossySums, Summary, Window};
 use crate::error::{ApplyError, ChainError};
 use crate::model::block::{Block, BlockHeader, tx_root};
 use crate::model::block_check::BlockFault;
@@ -51,7 +51,8 @@ pub(crate) fn replay(
     state: State<'_>,
     block: &Block,
 ) -> Result<Applied, ReplayError> {
-    let validated = apply::validate(rules, head, state, Window::Replay, block.changesets.clone())?;
+    let validated =
+        apply::validate(rules, head, state, Window::Replay, LossySums::Accept, block.changesets.clone())?;
     if let Some((position, refusal)) = validated.first_refusal() {
         return Err(BlockFault::Rejected { position, refusal: refusal.clone() }.into());
     }

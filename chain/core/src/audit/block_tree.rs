@@ -16,6 +16,7 @@ use crate::primitives::identity::Identity;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::primitives::merkle::leaf_hash;
 use crate::query::proof::KeyProof;
+use crate::{Changeset, IMPORT_KEY_PREFIX, IMPORT_VALUE_PREFIX};
 
 /// The RFC 6962 tree over the block hashes of one chain. Always pass it the same chain.
 ///
@@ -120,11 +121,29 @@ impl BlockTree {
     }
 
     /// Proves the operations on a key in the block at `height`, under a checkpoint of all blocks. The proof contains
-    /// their whole changesets, including what those wrote to other keys.
+    /// their whole changesets, so it is refused if one of those wrote another key.
+    ///
+    /// # Errors
+    /// [`OtherKeys`](AuditError::OtherKeys), or as [`prove_transaction`](Self::prove_transaction).
+    pub fn prove_write(
+        &mut self,
+        chain: &TensorChain,
+        key: &str,
+        height: Height,
+    ) -> Result<Unsigned<BlockProof>, AuditError> {
+        let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
+        let written = block.changesets.iter().map(Changeset::writes).filter(|keys| keys.contains(key));
+        if written.flatten().any(|other| !is_same_row(key, other)) {
+            return Err(AuditError::OtherKeys { key: key.to_owned(), height });
+        }
+        self.prove_transaction(chain, key, height)
+    }
+
+    /// Like [`prove_write`](Self::prove_write), and discloses all else that the key's changesets wrote.
     ///
     /// # Errors
     /// The block does not exist or does not write the key. Otherwise as [`extend`](Self::extend).
-    pub fn prove_write(
+    pub fn prove_transaction(
         &mut self,
         chain: &TensorChain,
         key: &str,
@@ -232,4 +251,10 @@ impl<T> fmt::Debug for Unsigned<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Unsigned").field("head", &self.head).finish_non_exhaustive()
     }
+}
+
+/// An import writes a row's vector and its value to two keys, and its own progress to others.
+fn is_same_row(key: &str, other: &str) -> bool {
+    key.trim_prefix(IMPORT_VALUE_PREFIX) == other.trim_prefix(IMPORT_VALUE_PREFIX)
+        || other.starts_with(IMPORT_KEY_PREFIX)
 }

@@ -28,6 +28,18 @@ pub enum AuditError {
         /// The block.
         height: Height,
     },
+    /// The transaction that wrote the key wrote others too, and a proof of the write would disclose them.
+    #[error(
+        "the transaction that wrote {key:?} in block {height} wrote other keys too, and this proof would disclose their \
+         values: prove the value at that height instead (--at {height}), or ask for the whole transaction \
+         (--whole-transaction)"
+    )]
+    OtherKeys {
+        /// The key.
+        key: String,
+        /// The block.
+        height: Height,
+    },
     /// The key still holds a document of a collection that has been dropped, so its absence cannot be proved yet.
     #[error(
         "the document {id:?} was dropped with its collection, but in this state its key is not deleted yet: prove it in a state after the drop has ended, or after `tensorchain collection clean {collection}`"

@@ -60,9 +60,9 @@ impl Document {
     /// Rounds the vector to 16-bit fixed point, like every stored one. The metadata is an object, or null for none.
     ///
     /// # Errors
-    /// A component is not finite or too large, or the metadata is no object or exceeds a limit.
+    /// A component is not finite, too large, or too small beside another, or the metadata is no object or exceeds a limit.
     pub fn new(vector: &[f32], text: impl Into<String>, metadata: Value) -> Result<Self, InvalidDocument> {
-        Self::with_vector(DeltaVector::from_sparse(&SparseVec::from_dense(vector)?)?, text, metadata)
+        Self::with_vector(DeltaVector::for_storage(&SparseVec::from_dense(vector)?)?, text, metadata)
     }
 
     /// Like [`new`](Self::new), with a vector that is rounded already.

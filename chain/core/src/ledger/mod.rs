@@ -18,7 +18,7 @@ use tensor_kernels::KernelError;
 
 use crate::apply::batch::{self, BatchLimits};
 use crate::apply::head::{Head, Rules};
-use crate::apply::{self, Applied, Summary, Validated, Window, replay};
+use crate::apply::{self, Applied, LossySums, Summary, Validated, Window, replay};
 use crate::config::Clock;
 use crate::error::{ChainError, TransactionFailure};
 use crate::ledger::background_worker::BackgroundWorker;
@@ -209,16 +209,17 @@ impl Ledger {
         &self,
         head: &mut Head,
         window: Window,
+        lossy: LossySums,
         batch: Vec<Changeset>,
     ) -> Result<Validated, ChainError> {
         self.store.recall_for(head, window, &batch)?;
-        Ok(apply::validate(&self.rules, head, self.store.state()?, window, batch)?)
+        Ok(apply::validate(&self.rules, head, self.store.state()?, window, lossy, batch)?)
     }
 
     /// The block that a batch would become, without writing it.
     pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
         let mut head = self.writable_head()?;
-        let validated = self.validate(&mut head, Window::STANDALONE, batch)?;
+        let validated = self.validate(&mut head, Window::STANDALONE, LossySums::Refuse, batch)?;
         if let Some((_, refusal)) = validated.first_refusal() {
             return Err(refusal.clone().into());
         }
@@ -244,7 +245,7 @@ impl Ledger {
     /// Validates a batch and writes a block of the accepted changesets; no block if none is accepted.
     fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
         let mut head = self.writable_head()?;
-        let mut validated = self.validate(&mut head, Window::STANDALONE, batch)?;
+        let mut validated = self.validate(&mut head, Window::STANDALONE, LossySums::Refuse, batch)?;
         let verdicts = std::mem::take(&mut validated.verdicts);
         let receipt = if validated.accepted.is_empty() {
             self.receipt()

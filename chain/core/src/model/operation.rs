@@ -17,6 +17,9 @@ pub(crate) const fn is_key(key: &str) -> bool {
 /// Keys with this prefix record how far an import has come. They exist only while it is unfinished, and
 /// nothing else may be written there.
 pub const IMPORT_KEY_PREFIX: &str = "_import:";
+/// Goes before the key of an imported row to name its value, where the key itself holds the vector.
+#[doc(hidden)]
+pub const IMPORT_VALUE_PREFIX: &str = "value/";
 
 /// Maximum value length in bytes. It leaves 16 KiB of a 1 MiB block for the key and a delta.
 pub const MAX_VALUE_BYTES: usize = (1 << 20) - (16 << 10);

@@ -48,7 +48,7 @@ pub(super) fn apply_batch(
         admit(ledger, batch, version, &chain.locks(), &mut sessions)?;
 
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
-    let mut validated = ledger.validate(&mut head, window, changesets)?;
+    let mut validated = ledger.validate(&mut head, window, chain.lossy_sums(), changesets)?;
     let verdicts = std::mem::take(&mut validated.verdicts);
     let mut is_in_block = vec![false; batch.writes().len()];
     for ((row, _), verdict) in fresh.iter().zip(&verdicts) {

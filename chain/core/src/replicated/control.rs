@@ -18,8 +18,10 @@ use super::sessions;
 use super::shard::{ShardInfo, Sharding};
 use super::tokens::{TokenChange, TokenRecord, TokenRefusal, Tokens};
 use super::two_phase::{ShardId, TwoPhaseEntry};
-use super::version::{self, BASES, DELTA_BLOCKS, DOCUMENTS, FIRST_VERSION, LONG_TRANSACTIONS, SHARDS};
-use crate::apply::Window;
+use super::version::{
+    self, BASES, DELTA_BLOCKS, DOCUMENTS, FAITHFUL_SUMS, FIRST_VERSION, LONG_TRANSACTIONS, SHARDS,
+};
+use crate::apply::{LossySums, Window};
 use crate::error::ChainError;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
@@ -154,6 +156,10 @@ impl ReplicatedChain {
             None if control.version >= LONG_TRANSACTIONS => Window::ForDeltas,
             None => Window::ForAll,
         }
+    }
+
+    pub(super) fn lossy_sums(&self) -> LossySums {
+        if self.cluster_version() >= FAITHFUL_SUMS { LossySums::Refuse } else { LossySums::Accept }
     }
 
     /// The tokens after the entries applied so far.

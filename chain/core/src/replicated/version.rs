@@ -13,7 +13,7 @@ use crate::storage::dir::{
 };
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 9;
+pub const NODE_VERSION: u32 = 10;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
@@ -32,6 +32,8 @@ pub const BASES: u32 = 7;
 pub const DOCUMENTS: u32 = DOCUMENTS_FORMAT;
 /// From this version on, blocks without a supplied delta do not age a transaction that has one.
 pub(super) const DELTA_BLOCKS: u32 = DELTA_BLOCKS_FORMAT;
+/// From this version on, an addition is refused if rounding would lose or change it.
+pub(super) const FAITHFUL_SUMS: u32 = 10;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);

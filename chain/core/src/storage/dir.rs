@@ -32,7 +32,7 @@ use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 pub const FORMAT_FILE: &str = "FORMAT";
 /// The highest format that this program opens. A directory starts at format 1 and is raised before it gets a block
 /// that [needs more](format_of_block). On a cluster node it follows the cluster version.
-pub(crate) const NEWEST_FORMAT: u32 = 9;
+pub(crate) const NEWEST_FORMAT: u32 = 10;
 /// From this format on, blocks may hold additions and contracts.
 pub(crate) const VECTOR_RULES_FORMAT: u32 = 3;
 /// From this format on, blocks may hold transactions that began before the window.

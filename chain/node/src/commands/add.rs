@@ -45,7 +45,7 @@ pub(super) fn run(config: &Config, args: AddArgs) -> Result<(), Failure> {
     let AddArgs { key, vector, begin_height, deduplicate } = args;
     let vector = vector_input::argument(&vector)?;
     // Validated first, so that a refused addition does not create a chain.
-    let addition = Addition::new(&key, DeltaVector::from_sparse(&vector)?).deduplicate(deduplicate);
+    let addition = Addition::new(&key, DeltaVector::for_storage(&vector)?).deduplicate(deduplicate);
     Changeset::addition(begin_height.map(Height), addition).map_err(ChainError::from)?;
     let mut add = wire::Add::new(Vector::Sparse((&vector).into()));
     (add.begin_height, add.deduplicate) = (begin_height, deduplicate);

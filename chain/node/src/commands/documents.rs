@@ -18,6 +18,8 @@ use crate::exit::{Exit, Failure};
 
 /// The property of an exported table that holds its collection's metric.
 pub(super) const METRIC_PROPERTY: &str = "tensorchain.metric";
+/// The column that has it in the other formats.
+pub(super) const METRIC_COLUMN: &str = "collection_metric";
 /// Characters of a text in a table. JSON has all.
 const SHOWN: usize = 100;
 

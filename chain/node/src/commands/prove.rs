@@ -26,9 +26,12 @@ pub struct ProveArgs {
     /// Include a signed checkpoint, so that `verify-proof --trust` can check the proof with public keys alone.
     #[arg(long)]
     pub signed: bool,
-    /// Prove that the block at this height wrote the key. Reveals the whole transaction. Implies --signed.
+    /// Prove that the block at this height wrote the key. Implies --signed.
     #[arg(long, value_name = "HEIGHT")]
     pub write: Option<u64>,
+    /// With --write, disclose the other keys and values of the transaction. Without this, such a proof is refused.
+    #[arg(long, requires = "write")]
+    pub whole_transaction: bool,
     /// Prove that the chain extends the checkpoint in this file. Implies --signed.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["key", "write"])]
     pub extends: Option<PathBuf>,
@@ -64,6 +67,11 @@ pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
             };
             signed(config, from_dir, async |client| client.prove_value_at(key, at).await)??
         }
+        Some(height) if args.whole_transaction => signed(
+            config,
+            |tree, chain| tree.prove_transaction(chain, key, Height(height)),
+            async |client| client.prove_transaction(key, height).await,
+        )??,
         Some(height) => signed(
             config,
             |tree, chain| tree.prove_write(chain, key, Height(height)),

@@ -82,9 +82,10 @@ impl From<AuditError> for Failure {
     fn from(error: AuditError) -> Self {
         match error {
             AuditError::Chain(error) => error.into(),
-            AuditError::NoKey { .. } | AuditError::NoWrite { .. } | AuditError::DroppedDocument { .. } => {
-                Self::new(Exit::Failed, error)
-            }
+            AuditError::NoKey { .. }
+            | AuditError::NoWrite { .. }
+            | AuditError::OtherKeys { .. }
+            | AuditError::DroppedDocument { .. } => Self::new(Exit::Failed, error),
             _ => Self::new(Exit::Mismatch, error),
         }
     }

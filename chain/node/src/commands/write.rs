@@ -5,13 +5,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, Operation};
+use tensor_chain::{ChainError, Changeset, IMPORT_VALUE_PREFIX, MAX_VALUE_BYTES, Operation};
 use tensor_client::text::Data;
 use tensor_client::wire::{Vector, WriteBatch, WriteOperation};
 use tensor_kernels::{DeltaVector, SparseVec};
 use tensor_tools::{notice, output};
 
-use super::import::VALUE_PREFIX;
 use super::json_input::read_up_to;
 use super::source::{self, Freshness};
 use super::vector_input;
@@ -71,8 +70,9 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
 }
 
 fn put_vector(config: &Config, key: &str, vector: &SparseVec) -> Result<(), Failure> {
+    let stored = DeltaVector::for_storage(vector)?;
     let dir = || {
-        validate(Operation::Embed { key: key.to_owned(), vector: DeltaVector::from_sparse(vector)? }, None)?;
+        validate(Operation::Embed { key: key.to_owned(), vector: stored }, None)?;
         chain_dir::open_or_create_for(config, vector.dim(), vector.nnz())
     };
     source::write(config, dir, |ledger| Ok(ledger.put_vector(key, &vector.to_dense())?))
@@ -88,7 +88,7 @@ pub struct DeleteArgs {
 
 pub(super) fn delete(config: &Config, args: DeleteArgs) -> Result<(), Failure> {
     let DeleteArgs { key } = args;
-    let value_key = format!("{VALUE_PREFIX}{key}");
+    let value_key = format!("{IMPORT_VALUE_PREFIX}{key}");
     // Only the hint reads, so that may be stale, and a read that fails does not fail the command.
     let ledger = source::open_with(config, Freshness { stale: true }, || {
         validate(Operation::Delete { key: key.clone() }, None)?;

@@ -43,6 +43,7 @@ mod readers;
 mod relocation;
 mod retention;
 mod reworded;
+mod round_trips;
 mod service;
 mod shard_backups;
 mod shards;

@@ -146,7 +146,7 @@ fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
     assert_eq!(second.wait(second.client().history("key", 0, None)).unwrap().changes.len(), 3);
     let status = tensorchain(&["cluster", "status", "--endpoint", &format!("http://{}", node.http)]).output();
     let status = String::from_utf8(status.unwrap().stdout).unwrap();
-    assert!(status.contains("\ncluster version 9\n"), "{status}");
+    assert!(status.contains("\ncluster version 10\n"), "{status}");
     let members = second.wait(second.client().versions()).unwrap().members;
     assert_eq!(members.iter().map(|member| member.version).collect::<Vec<_>>(), [Some(9); 2]);
 }

@@ -11,9 +11,9 @@ use tensor_client::wire::{Problem, ProblemBody};
 use tensor_client::{AttemptError, Client, ClientConfig, ClientError};
 use tensor_server::http::HttpConfig;
 
-use crate::Node;
 use crate::raw::{PATIENCE, connect};
 use crate::solo::{Mood, Solo};
+use crate::{Node, until};
 
 /// The next `count` events of a watch: their ids and data.
 fn events(node: &Node, target: &str, headers: &str, count: usize) -> Vec<(u64, Value)> {
@@ -92,9 +92,17 @@ fn a_prefix_filters_blocks_and_their_operations() {
     assert_eq!(seen[0].1["operations"], serde_json::json!([{"key": "app/a", "operation": "delete"}]));
 }
 
+/// Stops a node, and returns the configuration for another at its address.
+fn vacate(mut node: Node) -> HttpConfig {
+    node.stop();
+    // A program that another test is starting has a copy of the listener for a moment.
+    until(|| std::net::TcpStream::connect(node.address).is_err());
+    HttpConfig { listen: node.address, ..HttpConfig::default() }
+}
+
 #[test]
 fn a_client_misses_no_block_when_the_server_is_replaced() {
-    let mut node = Node::start();
+    let node = Node::start();
     let solo = std::sync::Arc::clone(&node.solo);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let client = Client::new([node.url()]).unwrap();
@@ -106,9 +114,7 @@ fn a_client_misses_no_block_when_the_server_is_replaced() {
     node.put("/v1/kv/a", b"");
     node.put("/v1/kv/b", b"");
     assert_eq!((next(), next()), (1, 2));
-    let config = HttpConfig { listen: node.address, ..HttpConfig::default() };
-    node.stop();
-    drop(node);
+    let config = vacate(node);
     solo.the_chain().put("c", "").unwrap();
     let node = Node::over(solo, config);
     node.put("/v1/kv/d", b"");
@@ -118,7 +124,7 @@ fn a_client_misses_no_block_when_the_server_is_replaced() {
 #[test]
 fn a_client_notices_that_the_blocks_it_has_seen_were_replaced() {
     for (blocks, complaint) in [(0, "no block"), (3, "replaced")] {
-        let mut node = Node::start();
+        let node = Node::start();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let mut watch = Client::new([node.url()]).unwrap().watch(2);
         let mut next =
@@ -126,9 +132,7 @@ fn a_client_notices_that_the_blocks_it_has_seen_were_replaced() {
         node.put("/v1/kv/a", b"");
         node.put("/v1/kv/b", b"");
         assert_eq!(next().unwrap().height, 2);
-        let config = HttpConfig { listen: node.address, ..HttpConfig::default() };
-        node.stop();
-        drop(node);
+        let config = vacate(node);
         let other = Node::over(Solo::new(), config);
         for _ in 0..blocks {
             other.put("/v1/kv/c", b"");

@@ -13,9 +13,10 @@ import numpy as np
 
 from . import _native
 from ._dlpack import from_dlpack
+from ._frames import read_once
 from ._inputs import Matrix, as_dense, integer
 from ._requests import check_json, receipt, request
-from ._transaction import Receipt, Transaction, as_vector
+from ._transaction import Receipt, Transaction, as_vector, check_storable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -109,8 +110,10 @@ class Collection:
     ) -> builtins.list[Receipt]:
         """Checks all documents, then writes them in as many blocks as it takes. Only each block is atomic."""
         names = _ids(ids)
+        vectors = read_once("vectors", vectors)
+        matrix = as_dense("vectors", vectors) if names else None
         columns: dict[str, Any] = {
-            "vectors": as_dense("vectors", vectors).values if names else [],
+            "vectors": [] if matrix is None else matrix.values,
             "texts": [""] * len(names) if texts is None else builtins.list(texts),
             "metadata": [None] * len(names) if metadata is None else builtins.list(metadata),
         }
@@ -124,6 +127,8 @@ class Collection:
                 documents.append([id, self._new(*fields)])
             except (TypeError, ValueError) as error:
                 raise type(error)(f"row {row}: {error}") from None
+        if matrix is not None:
+            check_storable(vectors, matrix)
         return [receipt(done) for done in self._ask("put_documents", documents)]
 
     def update(self, id: str, *, text: str | None = None, metadata: Mapping[str, Any] | None = None) -> Receipt:

@@ -13,10 +13,10 @@ import numpy as np
 from . import _directories, _native
 from ._crdt import CrdtStore
 from ._documents import Collection, When, as_when
-from ._frames import column_names, read_once
-from ._inputs import Matrix, as_dense, choice, integer, warn
+from ._frames import read_once
+from ._inputs import Matrix, as_dense, choice, integer
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation, receipt, request
-from ._transaction import Receipt, Transaction, as_key, as_value, as_vector
+from ._transaction import Receipt, Transaction, as_key, as_value, as_vector, check_storable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -157,9 +157,7 @@ class Ledger:
                 writes.append((as_key(key), as_vector(rows[row], self.dim)))
             except (TypeError, ValueError) as error:
                 raise type(error)(f"row {row}: {error}") from None
-        columns = column_names(vectors)
-        for note in _native.fixed_point_warnings(matrix, columns if len(columns) == matrix.dim else []):
-            warn(f"vectors: {note}")
+        check_storable(vectors, matrix)
         row_bytes = COMPONENT_BYTES * self.dim + max((len(key.encode()) for key in names), default=0) + 64
         step = min(BLOCK_OPERATIONS, max(1, BLOCK_BYTES // row_bytes - 1))
         blocks = [writes[start : start + step] for start in range(0, len(writes), step)]

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from . import _native
-from ._inputs import unmasked, warn
+from ._frames import column_names
+from ._inputs import Matrix, Rows, unmasked, warn
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
@@ -58,6 +59,13 @@ def as_vector(vector: ArrayLike, dim: int, owner: str = "ledger") -> NDArray[np.
             f"vector: component {index}: got {array[index]}, expected a magnitude up to {MAX_COMPONENT:.2g}"
         )
     return copy
+
+
+def check_storable(vectors: Matrix, matrix: Rows) -> None:
+    """Refuses rows whose small components would be lost in 16-bit fixed point. `matrix` is made from `vectors`."""
+    columns = column_names(vectors)
+    if fault := _native.storage_fault(matrix, columns if len(columns) == matrix.dim else []):
+        raise ValueError(f"vectors: {fault}")
 
 
 class Transaction:

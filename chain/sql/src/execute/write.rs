@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::TryStreamExt;
 use tensor_chain::{MAX_BLOCK_TRANSACTIONS, Operation, TransactionError};
-use tensor_kernels::{DeltaVector, SparseVec};
+use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 
 use super::Scope;
 use super::access::Keys;
@@ -180,7 +180,9 @@ pub(crate) fn operation(table: Table, row: Row, dimension: usize) -> Result<Oper
     let operation = match values.next() {
         Some(Value::Text(text)) => Operation::Put { key, data: text.into_bytes() },
         Some(Value::Bytes(data)) => Operation::Put { key, data },
-        Some(Value::Vector(components)) => Operation::Embed { key, vector: rounded(&components, dimension)? },
+        Some(Value::Vector(components)) => {
+            Operation::Embed { key, vector: rounded(&components, dimension, DeltaVector::for_storage)? }
+        }
         _ => return Err(null(CONTENT)),
     };
     operation.check().map(|()| operation).map_err(|error| match error {
@@ -192,9 +194,13 @@ pub(crate) fn operation(table: Table, row: Row, dimension: usize) -> Result<Oper
 }
 
 /// A vector in the chain's 16-bit fixed point.
-pub(crate) fn rounded(components: &[f32], dimension: usize) -> Result<DeltaVector> {
+pub(crate) fn rounded(
+    components: &[f32],
+    dimension: usize,
+    round: fn(&SparseVec) -> std::result::Result<DeltaVector, KernelError>,
+) -> Result<DeltaVector> {
     Value::check_dimension(components, dimension)?;
-    let vector = SparseVec::from_dense(components).and_then(|sparse| DeltaVector::from_sparse(&sparse));
+    let vector = SparseVec::from_dense(components).and_then(|sparse| round(&sparse));
     vector.map_err(|error| {
         Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("the vector cannot be stored: {error}"))
     })

@@ -268,7 +268,9 @@ impl Session {
                 let dimension = budget.spend(self.database.dimension()).await?;
                 budget.compute(|| {
                     let delta = match expr.value(parameters)? {
-                        Value::Vector(components) => Some(rounded(&components, dimension)?),
+                        Value::Vector(components) => {
+                            Some(rounded(&components, dimension, DeltaVector::from_sparse)?)
+                        }
                         _ => None,
                     };
                     self.explicit("SET delta")?.pending.set_delta(delta)

@@ -58,16 +58,14 @@ impl TableWriter {
         Ok(Self { columns: columns.to_vec(), headings: headings.to_vec(), encoder })
     }
 
-    /// Stores a named value for the whole table, and returns whether the format has a place for it. Only Parquet does.
+    /// Stores a named value for the whole table, if the format has a place for it. Only Parquet does.
     #[doc(hidden)]
     #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "only Parquet has properties"))]
-    pub fn set_property(&mut self, name: &str, value: &str) -> bool {
+    pub fn set_property(&mut self, name: &str, value: &str) {
         #[cfg(feature = "parquet")]
         if let Encoder::Parquet(table) = &mut self.encoder {
             table.set_property(name, value);
-            return true;
         }
-        false
     }
 
     /// Appends one row.

@@ -121,6 +121,23 @@ impl DeltaVector {
         Ok(Self { dim: x.dim(), indices: stored_indices(x.indices().into()), codes, exponent })
     }
 
+    /// Like [`from_sparse`](Self::from_sparse), for a vector that is stored and read back.
+    ///
+    /// # Errors
+    /// The same, or [`KernelError::TooCoarse`] if rounding moves a component by over 0.5 and over 1 % of itself. That
+    /// takes a magnitude above 16,000.
+    pub fn for_storage(x: &SparseVec) -> Result<Self, KernelError> {
+        let rounded = Self::from_sparse(x)?;
+        if rounded.exponent >= 0 {
+            for ((&index, &got), stored) in x.indices().iter().zip(x.values()).zip(rounded.values()) {
+                if (stored - got).abs() > (0.01 * got.abs()).max(0.5) {
+                    return Err(KernelError::TooCoarse { position: index as usize, got, stored });
+                }
+            }
+        }
+        Ok(rounded)
+    }
+
     /// The same values as f32, exactly.
     #[must_use]
     pub fn to_sparse(&self) -> SparseVec {

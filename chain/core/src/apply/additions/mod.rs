@@ -12,9 +12,17 @@ pub(crate) use recent::RecentAdditions;
 
 use crate::apply::abort::Abort;
 use crate::apply::effects::Effects;
-use crate::model::addition::{Held, Merge, Sum};
+use crate::model::addition::{Fault, Held, Merge, Sum};
 use crate::model::changeset::Changeset;
 use crate::storage::tables::state::State;
+
+/// What becomes of an addition that rounding would lose or change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LossySums {
+    Refuse,
+    /// The rule of a cluster below version 10, and for what has been accepted before.
+    Accept,
+}
 
 /// Which additions were applied, as the block of a changeset has it.
 pub(super) fn recorded(changeset: &Changeset) -> Vec<Merge> {
@@ -27,6 +35,7 @@ pub(super) fn recorded(changeset: &Changeset) -> Vec<Merge> {
 pub(super) fn resolve(
     changeset: &Changeset,
     mut merges: Vec<Merge>,
+    lossy: LossySums,
     effects: &mut Effects,
     state: State<'_>,
 ) -> Result<(Changeset, Vec<Merge>), Abort> {
@@ -45,7 +54,11 @@ pub(super) fn resolve(
         let held = staged.remove(key).map_or_else(|| effects.held(key, state), Ok)?;
         let merge = &mut merges[results.len()];
         let zero = DeltaVector::zero(addition.delta().dim());
-        let Sum { vector, rounded } = held.plus(key, if merge.applied { addition.delta() } else { &zero })?;
+        let Sum { vector, rounded, is_lossy } =
+            held.plus(key, if merge.applied { addition.delta() } else { &zero })?;
+        if is_lossy && lossy == LossySums::Refuse {
+            return Err(Fault::Lost { key: key.to_owned() }.into());
+        }
         merge.rounded = rounded;
         results.push((vector.clone(), !merge.applied));
         staged.insert(key, Held::Vector(vector));

@@ -42,6 +42,15 @@ pub enum Fault {
         /// The key.
         key: String,
     },
+    /// Rounding would move a component of the sum by 0.5 or more, or would undo the whole addition.
+    #[error(
+        "cannot add to key {key:?}: the sum does not fit in 16-bit fixed point, so the addition would be lost or \
+         changed; scale the numbers down, give large and small ones keys of their own, or store them as a value"
+    )]
+    Lost {
+        /// The key.
+        key: String,
+    },
 }
 
 impl Fault {
@@ -52,7 +61,8 @@ impl Fault {
             Self::Conflict { key, .. }
             | Self::NotAVector { key }
             | Self::Dimension { key, .. }
-            | Self::Overflow { key } => key,
+            | Self::Overflow { key }
+            | Self::Lost { key } => key,
         }
     }
 }
@@ -77,6 +87,7 @@ impl Encode for Fault {
                 writer.u32(*expected);
             }
             Self::Overflow { .. } => start(3),
+            Self::Lost { .. } => start(4),
         }
     }
 }
@@ -93,6 +104,7 @@ impl Decode for Fault {
             1 => Self::NotAVector { key },
             2 => Self::Dimension { key, got: reader.u32()?, expected: reader.u32()? },
             3 => Self::Overflow { key },
+            4 => Self::Lost { key },
             got => return Err(DecodeError::UnknownTag { what: "addition fault", got }),
         })
     }

@@ -34,8 +34,9 @@
 //!
 //! Additions are applied one at a time, in log order. Each sum is computed exactly in integers and then rounded to a
 //! [`DeltaVector`]: to the nearest multiple, ties to even, of the smallest power of two for which the largest component
-//! has a code of at most 32,639. A component thus moves by at most 1/32,639 of the largest one, and a smaller change is
-//! lost. Integers stay exact while none exceeds 32,639 in magnitude. [`Merge::rounded`] says whether a sum was rounded.
+//! has a code of at most 32,639. A component thus moves by at most 1/32,639 of the largest one, and [`Merge::rounded`]
+//! says whether one did. An addition is [refused](Fault::Lost) if a component would move by 0.5 or more, or if nothing of
+//! it would be left. So sums of integers are exact, and are never refused while none exceeds 32,639 in magnitude.
 
 mod fault;
 mod merge;

@@ -6,6 +6,9 @@ use tensor_kernels::conflicts::MIN_EXPONENT;
 use crate::model::addition::Fault;
 use crate::model::operation::Operation;
 
+/// 0.5 in units of 2^`MIN_EXPONENT`.
+const HALF: u128 = 1 << (MIN_EXPONENT.unsigned_abs() - 1);
+
 /// What a key holds, as far as an addition cares.
 #[derive(Debug)]
 pub(crate) enum Held {
@@ -27,13 +30,15 @@ impl Held {
     pub(crate) fn plus(&self, key: &str, delta: &DeltaVector) -> Result<Sum, Fault> {
         let key = || key.to_owned();
         match self {
-            Self::Nothing => Ok(Sum { vector: delta.clone(), rounded: false }),
+            Self::Nothing => Ok(Sum { vector: delta.clone(), rounded: false, is_lossy: false }),
             Self::Bytes => Err(Fault::NotAVector { key: key() }),
             Self::Vector(held) if held.dim() != delta.dim() => {
                 Err(Fault::Dimension { key: key(), got: delta.dim(), expected: held.dim() })
             }
             Self::Vector(held) => {
-                Sum::round(held.dim(), &exact_sum(held, delta)).ok_or_else(|| Fault::Overflow { key: key() })
+                let sum = Sum::round(held.dim(), &exact_sum(held, delta));
+                let sum = sum.ok_or_else(|| Fault::Overflow { key: key() })?;
+                Ok(Sum { is_lossy: sum.is_lossy || sum.rounded && sum.vector == *held, ..sum })
             }
         }
     }
@@ -45,6 +50,8 @@ pub(crate) struct Sum {
     pub(crate) vector: DeltaVector,
     /// Whether it differs from the exact sum.
     pub(crate) rounded: bool,
+    /// Whether rounding has moved a component by 0.5 or more, or has undone the whole addition.
+    pub(crate) is_lossy: bool,
 }
 
 impl Sum {
@@ -57,10 +64,10 @@ impl Sum {
             shift += 1;
         }
         let (mut indices, mut codes) = (Vec::with_capacity(exact.len()), Vec::with_capacity(exact.len()));
-        let mut rounded = false;
+        let mut error = 0;
         for &(index, value) in exact {
             let magnitude = shift_rounding(value.unsigned_abs(), shift);
-            rounded |= magnitude << shift != value.unsigned_abs();
+            error = error.max((magnitude << shift).abs_diff(value.unsigned_abs()));
             if magnitude != 0 {
                 let code = i16::try_from(magnitude).ok()?;
                 indices.push(index);
@@ -69,7 +76,7 @@ impl Sum {
         }
         let exponent = MIN_EXPONENT.checked_add(i8::try_from(shift).ok()?)?;
         let vector = DeltaVector::from_canonical(dim, indices, codes, exponent).ok()?;
-        Some(Self { vector, rounded })
+        Some(Self { vector, rounded: error > 0, is_lossy: error >= HALF })
     }
 }
 

@@ -8,7 +8,7 @@ use super::step::{Decision, MAX_FORGOTTEN, Outcome, Step, StepOutcome, TwoPhaseE
 use super::tx::{Part, ShardId, Tx, TxId};
 use super::{prepare, rows};
 use crate::apply::head::Head;
-use crate::apply::{self, Applied, Summary};
+use crate::apply::{self, Applied, LossySums, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::block::{CommitReceipt, ProposerSignature, Tip};
@@ -192,7 +192,13 @@ impl Turn<'_> {
                 let state = PendingState::Waiting { holders: holders.clone(), key };
                 (StepOutcome::Blocked { holders }, since_ms, state, None)
             }
-            None => match prepare::validate(self.ledger, head, self.chain.window(), part)? {
+            None => match prepare::validate(
+                self.ledger,
+                head,
+                self.chain.window(),
+                self.chain.lossy_sums(),
+                part,
+            )? {
                 Ok(intent) => {
                     let (locks, writes) = (locks::count(part), intent.part.changeset().is_some());
                     let outcome = StepOutcome::Prepared { merges: intent.merges.clone() };
@@ -230,7 +236,13 @@ impl Turn<'_> {
             let Some(stamp) = self.entry.stamp.as_ref().filter(is_valid) else {
                 return Ok(StepOutcome::BadStamp);
             };
-            let validated = self.ledger.validate(head, self.chain.window(), vec![changeset.clone()])?;
+            // It may have been prepared under an earlier cluster version.
+            let validated = self.ledger.validate(
+                head,
+                self.chain.window(),
+                LossySums::Accept,
+                vec![changeset.clone()],
+            )?;
             if let Some((_, refusal)) = validated.first_refusal() {
                 // The locks rule this out. An error would stop every replica; this keeps only these keys locked.
                 return Ok(invalid(tx, &format!("it was prepared and is now refused: {refusal}")));

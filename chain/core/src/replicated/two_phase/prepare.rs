@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::locks::Intent;
 use super::tx::Part;
-use crate::apply::Window;
 use crate::apply::head::Head;
+use crate::apply::{LossySums, Window};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::addition::{Merge, Step};
@@ -22,6 +22,7 @@ pub(super) fn validate(
     ledger: &Ledger,
     head: &mut Head,
     window: Window,
+    lossy: LossySums,
     part: &Part,
 ) -> Result<Result<Intent, Refusal>, ChainError> {
     let unchanged = || Intent { part: part.clone(), merges: Vec::new() };
@@ -33,7 +34,7 @@ pub(super) fn validate(
         }
         Part::Read { begin: None, .. } | Part::Exclusive => return Ok(Ok(unchanged())),
     };
-    let mut validated = ledger.validate(head, window, vec![changeset.clone()])?;
+    let mut validated = ledger.validate(head, window, lossy, vec![changeset.clone()])?;
     match validated.verdicts.remove(0) {
         Ok(Accepted { merges, .. }) => {
             // Cannot fail: it is no larger than the changeset.

@@ -144,7 +144,7 @@ fn write(
             Writes { ledger: ledger.on_shard(is_merged.then_some(shard).or(config.client.shard)), prefix };
         write_chain(config, args.kind, &writes, height, |write| rows.add(shard, &write))?;
     }
-    Ok((rows.finish(config)?, heights))
+    Ok((rows.finish()?, heights))
 }
 
 /// Passes the wanted writes of one chain to `add`.

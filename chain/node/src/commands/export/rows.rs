@@ -5,14 +5,13 @@ use std::borrow::Cow;
 use tensor_client::text::hex;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, looks_like_formula};
 use tensor_tools::commands::files::Destination;
-use tensor_tools::format::counted;
-use tensor_tools::notice;
 
 use super::ExportKind;
 use super::writes::{Value, Write};
-use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use tensor_client::at::rfc3339;
+
+const MAX_QUOTED_CHARS: usize = 60;
 
 const KEY: Column = Column::new("key", ColumnType::Text);
 const HEIGHT: Column = Column::new("height", ColumnType::Integer);
@@ -32,20 +31,16 @@ pub(super) struct Rows<'a> {
     table: Option<TableWriter>,
     dim: usize,
     count: u64,
-    /// Keys that do not read back from CSV as they are.
-    altered_keys: u64,
 }
 
 impl<'a> Rows<'a> {
     pub(super) const fn new(kind: ExportKind, destination: &'a Destination, has_shards: bool) -> Self {
-        Self { kind, destination, has_shards, table: None, dim: 0, count: 0, altered_keys: 0 }
+        Self { kind, destination, has_shards, table: None, dim: 0, count: 0 }
     }
 
     pub(super) fn add(&mut self, shard: u16, write: &Write) -> Result<(), Failure> {
         let (key, height) = (Cell::Text(&write.key), Cell::Integer(write.height.cast_signed()));
-        if self.is_csv() && (looks_like_formula(&write.key) || write.key.trim() != write.key) {
-            self.altered_keys += 1;
-        }
+        check_cell(self.destination, "the key", &write.key)?;
         if let (ExportKind::Vectors, Some(Value::Vector(vector))) = (self.kind, &write.value) {
             let vector = vector.to_sparse().to_dense();
             self.check_dim(&write.key, vector.len())?;
@@ -64,23 +59,13 @@ impl<'a> Rows<'a> {
     }
 
     /// Completes the file and returns its number of rows.
-    pub(super) fn finish(mut self, config: &Config) -> Result<u64, Failure> {
+    pub(super) fn finish(mut self) -> Result<u64, Failure> {
         if self.kind == ExportKind::Vectors && self.count == 0 {
             let message = "no key holds a vector; `export state` writes values of every kind";
             return Err(Failure::new(Exit::Failed, message));
         }
         let table = self.table.take().map_or_else(|| self.start(), Ok)?;
         table.finish().map_err(|error| self.destination.failure(error))?;
-        if self.altered_keys > 0 {
-            let keys = counted(self.altered_keys, "key");
-            notice::warning(
-                &config.local(),
-                format_args!(
-                    "{keys} will not read back unchanged: CSV gets a ' before text that looks like a formula, and \
-                     readers trim spaces; .parquet and .jsonl keep every key"
-                ),
-            );
-        }
         Ok(self.count)
     }
 
@@ -100,7 +85,7 @@ impl<'a> Rows<'a> {
 
     /// The encoding and the text of a value. Bytes that a format would alter are hexadecimal.
     fn text<'v>(&self, value: Option<&'v Value>) -> (&'static str, Cow<'v, str>) {
-        let survives = |text: &str| !(text.contains('\0') || self.is_csv() && looks_like_formula(text));
+        let survives = |text: &str| !(text.contains('\0') || is_altered(self.destination, text));
         match value {
             None => ("none", Cow::Borrowed("")),
             Some(Value::Vector(vector)) => {
@@ -132,8 +117,23 @@ impl<'a> Rows<'a> {
         }
         Ok(self.destination.write(|file| TableWriter::new(file, self.destination.format(), &columns))?)
     }
+}
 
-    const fn is_csv(&self) -> bool {
-        matches!(self.destination.format(), FileFormat::Csv | FileFormat::Tsv)
+/// Whether a text does not read back as it is. CSV puts a `'` before a formula, and its readers trim spaces.
+fn is_altered(destination: &Destination, text: &str) -> bool {
+    let is_csv = matches!(destination.format(), FileFormat::Csv | FileFormat::Tsv);
+    is_csv && (looks_like_formula(text) || text.trim() != text)
+}
+
+/// Refuses a text that would not read back as it is.
+pub(super) fn check_cell(destination: &Destination, what: &str, text: &str) -> Result<(), Failure> {
+    if !is_altered(destination, text) {
+        return Ok(());
     }
+    let start: String = text.chars().take(MAX_QUOTED_CHARS).collect();
+    let message = format!(
+        "CSV cannot keep {what} {start:?}, which looks like a formula or has spaces around it; export to .parquet or \
+         .jsonl"
+    );
+    Err(Failure::new(Exit::Failed, message))
 }

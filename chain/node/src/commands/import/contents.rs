@@ -1,8 +1,6 @@
 //! Reads the files of an import: its vectors, with their keys, values and metadata.
 
-use tensor_chain::MAX_EMBEDDING_DIM;
-use tensor_datasets::files::{IdSpelling, LoadError, Loaded, ReadOptions, load};
-use tensor_datasets::tasks::fixed_point_warnings;
+use tensor_datasets::files::{Cells, IdSpelling, LoadError, Loaded, ReadOptions, load};
 use tensor_tools::format::grouped;
 use tensor_tools::notice;
 use tensor_tools::progress::Progress;
@@ -14,17 +12,26 @@ use crate::exit::{Exit, Failure};
 
 pub(super) struct Contents {
     pub(super) loaded: Loaded,
+    pub(super) spelling: IdSpelling,
     /// If the rows become documents.
     pub(super) metadata: Option<Metadata>,
+    /// In a series with named columns, their numbers as the file has them.
+    pub(super) numbers: Option<Cells>,
     /// Each begins with the name of its file.
     text_warnings: Vec<String>,
 }
 
 impl Contents {
-    pub(super) fn read(config: &Config, args: &ImportArgs, spelling: IdSpelling) -> Result<Self, Failure> {
+    /// `columns` takes the place of `--columns`.
+    pub(super) fn read(
+        config: &Config,
+        args: &ImportArgs,
+        columns: &[String],
+        spelling: IdSpelling,
+    ) -> Result<Self, Failure> {
         let mut options = ReadOptions::default();
         options.column.clone_from(&args.column);
-        options.columns.clone_from(&args.columns);
+        options.columns = columns.to_vec();
         options.dialect = args.dialect.dialect();
         options.dialect.id_spelling = Some(spelling);
         if args.texts.is_none() {
@@ -46,12 +53,14 @@ impl Contents {
         let mut text_warnings = Vec::new();
         let texts = texts::add(args, &options.dialect, &mut loaded, &mut text_warnings)?;
         let metadata = args.collection.as_ref().map(|_| Metadata::read(args, &loaded, texts)).transpose()?;
-        Ok(Self { loaded, metadata, text_warnings })
+        let series = loaded.table.as_ref().filter(|_| args.series && !loaded.columns.is_empty());
+        let numbers = series.map(|table| table.read("--series", &loaded.columns)).transpose()?;
+        Ok(Self { loaded, spelling, metadata, numbers, text_warnings })
     }
 
     /// Says on stderr what was read.
     pub(super) fn announce(&self, config: &Config, args: &ImportArgs) {
-        let Loaded { rows, element_type, source, columns, warnings, .. } = &self.loaded;
+        let Loaded { rows, element_type, source, warnings, .. } = &self.loaded;
         for warning in &self.text_warnings {
             notice::warning(&config.local(), warning);
         }
@@ -62,11 +71,8 @@ impl Contents {
             format!("{} x {} {element_type}", grouped(rows.rows() as u64), grouped(rows.dim() as u64));
         notice::info(&config.local(), format_args!("read {file}: {shape}{source}"));
 
-        // Wider rows are refused, and their columns need not fit in memory.
-        if rows.dim() <= MAX_EMBEDDING_DIM as usize {
-            for warning in warnings.iter().chain(&fixed_point_warnings(rows.into(), columns)) {
-                notice::warning(&config.local(), format_args!("{file}: {warning}"));
-            }
+        for warning in warnings {
+            notice::warning(&config.local(), format_args!("{file}: {warning}"));
         }
     }
 }

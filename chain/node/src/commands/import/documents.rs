@@ -2,8 +2,10 @@
 
 use serde_json::{Map, Value};
 use tensor_datasets::files::{Cells, Loaded, Table};
+use tensor_kernels::Metric;
 
 use super::ImportArgs;
+use crate::commands::documents::{METRIC_COLUMN, METRIC_PROPERTY};
 use crate::exit::{Exit, Failure};
 
 /// A column of this name that holds JSON objects, as `export documents` writes one, gives its fields.
@@ -36,7 +38,8 @@ impl Metadata {
         let names_it = |given: &String, name: &String| {
             given == name || !all.contains(given) && given.trim().eq_ignore_ascii_case(name.trim())
         };
-        let is_taken = |name: &String| taken.iter().any(|given| names_it(given, name));
+        let is_taken =
+            |name: &String| name == METRIC_COLUMN || taken.iter().any(|given| names_it(given, name));
         for (name, path) in all.iter().cloned().zip(table.paths()?).filter(|(name, _)| !is_taken(name)) {
             let why = "is in a map or a list of structs, which only JSON Lines can bring as metadata";
             paths.push(path.ok_or_else(|| Failure::new(Exit::Usage, format!("the column `{name}` {why}")))?);
@@ -66,6 +69,16 @@ impl Metadata {
         }
         fields.into()
     }
+}
+
+/// The metric of the collection that a table was exported from.
+pub(super) fn recorded_metric(table: &Table) -> Result<Option<Metric>, Failure> {
+    let mut recorded = table.property(METRIC_PROPERTY);
+    if recorded.is_none() && table.names()?.iter().any(|name| name == METRIC_COLUMN) {
+        recorded = table.read("--collection", &[METRIC_COLUMN.to_owned()])?.row(0)[0].clone();
+    }
+    let unknown = |error| Failure::new(Exit::Failed, format!("the file's {METRIC_COLUMN}: {error}"));
+    recorded.map(|name| name.parse().map_err(unknown)).transpose()
 }
 
 fn insert(fields: &mut Map<String, Value>, path: &[String], value: Value) {

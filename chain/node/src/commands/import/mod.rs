@@ -1,8 +1,8 @@
 //! `import`: writes the rows of a data file to a chain.
 //!
 //! `contents` reads the whole file first, and `table` checks it. `batches` turns its rows into changesets, each of
-//! which also advances the `marker` that makes the import resumable. `spread` finds their shards. `columns` and
-//! `spelling` compare the file's columns and keys with those of earlier imports.
+//! which also advances the `marker` that makes the import resumable. `spread` finds their shards. `columns`,
+//! `spelling` and `taken` compare the file's columns and keys with those of earlier imports.
 
 mod batches;
 mod columns;
@@ -12,28 +12,30 @@ mod marker;
 mod spelling;
 mod spread;
 mod table;
+mod taken;
 mod texts;
 
-use std::fmt;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::mpsc::sync_channel;
 use std::thread;
+use std::{fmt, mem};
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tensor_chain::Changeset;
 use tensor_client::Ledger;
+use tensor_datasets::files::IdSpelling;
 use tensor_tools::commands::files::flags::DialectArgs;
 use tensor_tools::format::{counted, grouped};
 use tensor_tools::progress::Progress;
 use tensor_tools::{interrupt, notice, output};
 
 use self::batches::Batches;
+use self::columns::Columns;
 use self::contents::Contents;
 use self::marker::Marker;
 use self::spread::Spread;
-pub(super) use self::table::VALUE_PREFIX;
 use self::table::{Table, untouched};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -76,7 +78,7 @@ pub struct ImportArgs {
     /// and all other columns their metadata.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["kind", "series", "value_columns"])]
     pub collection: Option<String>,
-    /// The metric of a new collection [default: the one that `export` has recorded in a Parquet file, or else cosine].
+    /// The metric of a new collection [default: the one that `export` has recorded in the file, or else cosine].
     #[arg(long, requires = "collection", value_parser = super::documents::metric())]
     pub metric: Option<tensor_kernels::Metric>,
     /// What the vectors become.
@@ -94,6 +96,12 @@ pub struct ImportArgs {
     /// Import the rows even if this chain has imported them before.
     #[arg(long)]
     pub again: bool,
+    /// Number the rows even if the ledger has those keys already, and overwrite them.
+    #[arg(long, conflicts_with = "key_column")]
+    pub replace: bool,
+    /// Store the columns in the file's order, even if an earlier import had other names or another order.
+    #[arg(long)]
+    pub by_position: bool,
     #[command(flatten)]
     dialect: DialectArgs,
 }
@@ -143,34 +151,67 @@ impl fmt::Display for Imported {
 
 pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let spelling = args.dialect.dialect().id_spelling.unwrap_or_default();
-    let contents = Contents::read(config, args, spelling).map_err(|failure| untouched(&failure))?;
+    let contents =
+        Contents::read(config, args, &args.columns, spelling).map_err(|failure| untouched(&failure))?;
     contents.announce(config, args);
     let mut table = Table::new(args, contents)?;
     table.check(config)?;
-    table.warn_of_repeated_keys(config);
+    if let Some(fault) = args.series.then(|| table.coarse_column()).flatten() {
+        notice::warning(&config.local(), fault);
+    }
 
-    let (ledger, spread) = spread::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
+    let mut loss = table.loss();
+    let (ledger, spread) =
+        spread::open(config, &table, args.prefix.as_deref().unwrap_or_default(), &mut loss)?;
+    let imported = import(config, args, (&ledger, &spread), table, loss);
+    let closed = ledger.close();
+    let imported = imported?;
+    closed?;
+    Ok(output::answer(config.output, &imported)?)
+}
+
+/// `loss` refuses only an import that has not begun. One that has is continued as it was.
+fn import<'a>(
+    config: &Config,
+    args: &'a ImportArgs,
+    (ledger, spread): (&Ledger, &Spread),
+    table: Table<'a>,
+    mut loss: Option<Failure>,
+) -> Result<Imported, Failure> {
     if let Some(delta) = table.delta(table.rows() - 1)? {
-        super::source::warn_of_delta(config, &ledger, delta.dim(), delta.nnz());
+        super::source::warn_of_delta(config, ledger, delta.dim(), delta.nnz());
     }
     let mut collection = None;
     if let Some(name) = args.collection.as_deref() {
-        let created = spread::open_collection(config, &ledger, &table, name, args.metric)?;
+        let created = spread::open_collection(config, ledger, &table, name, args.metric, &mut loss)?;
         collection = Some((name, created));
     }
 
     // An import into a collection that has been dropped since counts for nothing.
     let created = collection.map_or(0, |(_, created)| u128::from(created));
-    let marker_of = |table: &Table<'_>| Marker::new(table.fingerprint() ^ created, table.rows(), &spread);
-    let table = spelling::settle(config, args, &ledger, table, marker_of)?;
-    let marker = marker_of(&table);
-    let start = marker.read(&ledger, args.again)?;
-
-    let rules = ledger.contract().map(|contract| contract.rules).map_err(Failure::from);
-    if let Err(failure) = rules.and_then(|rules| table.check_rules(&rules, start.row)) {
-        ledger.close()?;
-        return Err(failure);
+    let marker_of = |table: &Table<'_>| Marker::new(table.fingerprint() ^ created, table.rows(), spread);
+    let mut table = spelling::settle(config, args, ledger, table, marker_of)?;
+    let mut columns = columns::compare(ledger, spread, &table, collection)?;
+    if !marker_of(&table).exists(ledger)? {
+        match mem::replace(&mut columns, Columns::Same) {
+            first @ Columns::First(_) => columns = first,
+            _ if args.by_position => {}
+            Columns::Same => {}
+            Columns::Reordered(order) => table = reordered(config, args, &order, table.spelling())?,
+            Columns::Other(failure) => return Err(failure),
+        }
     }
+
+    let marker = marker_of(&table);
+    if !marker.exists(ledger)? {
+        loss.map_or(Ok(()), Err)?;
+        if !args.replace {
+            taken::check_row_numbers(ledger, &table)?;
+        }
+    }
+    let start = marker.read(ledger, args.again)?;
+
+    table.check_rules(&ledger.contract()?.rules, start.row)?;
 
     let mut imported = Imported {
         file: args.file.display().to_string(),
@@ -184,29 +225,35 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     if (1..table.rows()).contains(&start.row) {
         notice::info(&config.local(), format_args!("resuming at row {}", grouped(start.row as u64)));
     }
-    let compare_columns = || columns::compare(config, &ledger, &spread, &table, collection);
     let batches = |record| Batches::new(&table, &marker, start, args.transaction_per_row, record);
-    let record = if start.row < table.rows() { compare_columns() } else { Ok(Vec::new()) };
-    let written = record.and_then(|record| {
-        let has_record = !record.is_empty();
-        let written = write(config, &ledger, &spread, batches(record), &mut imported);
-        let is_refused =
-            matches!(written.as_ref().map_err(Failure::exit), Err(Exit::Unexpected | Exit::Failed));
-        // An import of other rows may have recorded its columns first, which is no reason to fail.
-        if is_refused
-            && has_record
-            && imported.imported == 0
-            && compare_columns().is_ok_and(|record| record.is_empty())
-        {
-            return write(config, &ledger, &spread, batches(Vec::new()), &mut imported);
-        }
-        written
-    });
+    let record = if let Columns::First(record) = columns { record } else { Vec::new() };
+    let has_record = !record.is_empty();
+    let mut written = write(config, ledger, spread, batches(record), &mut imported);
+
+    // An import of other rows may have recorded the same columns first, which is no reason to fail.
+    let is_refused = matches!(written.as_ref().map_err(Failure::exit), Err(Exit::Unexpected | Exit::Failed));
+    if is_refused
+        && has_record
+        && imported.imported == 0
+        && matches!(columns::compare(ledger, spread, &table, collection), Ok(Columns::Same))
+    {
+        written = write(config, ledger, spread, batches(Vec::new()), &mut imported);
+    }
     interrupt::set_report(&config.local(), None);
-    let closed = ledger.close();
     written.map_err(|failure| stopped(&failure, &imported))?;
-    closed?;
-    Ok(output::answer(config.output, &imported)?)
+    Ok(imported)
+}
+
+/// Reads the file again, with its columns in the order of the earlier imports.
+fn reordered<'a>(
+    config: &Config,
+    args: &'a ImportArgs,
+    order: &[String],
+    spelling: IdSpelling,
+) -> Result<Table<'a>, Failure> {
+    notice::info(&config.local(), "storing the columns in the order of the first import");
+    let mut table = Table::new(args, Contents::read(config, args, order, spelling)?)?;
+    table.check(config).map(|()| table)
 }
 
 /// Commits the batches in order, while other threads prepare the next ones.

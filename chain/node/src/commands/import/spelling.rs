@@ -3,22 +3,16 @@
 //! Release 0.1.2 spelled some of them differently. An import that it began must go on in its spelling, or every row
 //! would be stored twice.
 
-use std::collections::HashSet;
-
-use tensor_chain::document::document_key;
 use tensor_client::Ledger;
 use tensor_datasets::files::IdSpelling;
 use tensor_tools::notice;
 
-use super::ImportArgs;
 use super::contents::Contents;
 use super::marker::Marker;
 use super::table::Table;
+use super::{ImportArgs, taken};
 use crate::config::Config;
 use crate::exit::Failure;
-
-/// For more keys than this, a node is asked for a listing instead of each key.
-const MAX_LOOKUPS: usize = 256;
 
 /// Returns the checked `current` table, or else the same rows in the spelling of 0.1.2 if the ledger has them so.
 pub(super) fn settle<'a>(
@@ -36,12 +30,12 @@ pub(super) fn settle<'a>(
     let file = args.file.display();
     let is_empty = ledger.chain().is_some_and(|chain| chain.height().0 == 0);
     if !is_empty {
-        let contents = Contents::read(config, args, IdSpelling::V0_1_2)?;
+        let contents = Contents::read(config, args, &args.columns, IdSpelling::V0_1_2)?;
         let mut earlier = Table::new(args, contents)?;
         // That release refused rows that fail the checks, so it cannot have imported them.
         let was_accepted = earlier.check(config).is_ok();
         if was_accepted
-            && (marker_of(&earlier).exists(ledger)? || has_earlier_keys(ledger, args, &earlier, &current)?)
+            && (marker_of(&earlier).exists(ledger)? || has_earlier_keys(ledger, &earlier, &current)?)
         {
             let message = format!(
                 "{file}: the ledger has these rows as release 0.1.2 spelled them, so that spelling is kept; \
@@ -57,40 +51,13 @@ pub(super) fn settle<'a>(
 }
 
 /// Whether the ledger holds more of the keys in the earlier spelling than in the current one.
-fn has_earlier_keys(
-    ledger: &Ledger,
-    args: &ImportArgs,
-    earlier: &Table<'_>,
-    current: &Table<'_>,
-) -> Result<bool, Failure> {
+fn has_earlier_keys(ledger: &Ledger, earlier: &Table<'_>, current: &Table<'_>) -> Result<bool, Failure> {
     let rows = 0..current.rows().min(earlier.rows());
     let differing: Vec<usize> = rows.filter(|&row| earlier.key(row) != current.key(row)).collect();
     let count = |table: &Table<'_>| {
-        let stored_key = |&row: &usize| match &args.collection {
-            Some(name) => document_key(name, &table.key(row)).ok(),
-            None => Some(table.key(row)),
-        };
-        count_held(ledger, &differing.iter().filter_map(stored_key).collect())
+        taken::count(ledger, &differing.iter().filter_map(|&row| table.stored_key(row)).collect())
     };
 
     let held = count(earlier)?;
     Ok(held > 0 && held > count(current)?)
-}
-
-fn count_held(ledger: &Ledger, keys: &HashSet<String>) -> Result<usize, Failure> {
-    if ledger.chain().is_none() && keys.len() > MAX_LOOKUPS {
-        let prefix = keys.iter().map(String::as_str).reduce(common_prefix).unwrap_or_default();
-        return Ok(ledger.keys(prefix, None)?.keys.iter().filter(|&key| keys.contains(key)).count());
-    }
-
-    let mut held = 0;
-    for key in keys {
-        held += usize::from(ledger.get(key)?.is_some());
-    }
-    Ok(held)
-}
-
-fn common_prefix<'a>(first: &'a str, second: &'a str) -> &'a str {
-    let shared = first.chars().zip(second.chars()).take_while(|(own, other)| own == other);
-    &first[..shared.map(|(own, _)| own.len_utf8()).sum()]
 }

@@ -1,5 +1,6 @@
 //! Opens the ledger that an import writes to, and finds the shards of its rows.
 
+use tensor_chain::dir::holds_chain;
 use tensor_chain::{MAX_IMPORT_TAG_BYTES, Parameters};
 use tensor_client::wire::{NewCollection, Refused};
 use tensor_client::{Ledger, State};
@@ -43,10 +44,19 @@ impl Spread {
     }
 }
 
-/// Opens the ledger, which must have the table's dimension. A directory without a chain gets one.
-pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(Ledger, Spread), Failure> {
+/// Opens the ledger, which must have the table's dimension. A directory without a chain gets one, unless the import
+/// would have a `loss`.
+pub(super) fn open(
+    config: &Config,
+    table: &Table<'_>,
+    prefix: &str,
+    loss: &mut Option<Failure>,
+) -> Result<(Ledger, Spread), Failure> {
     let (mut is_new, mut other) = (false, "a cluster with `tensorchain cluster init`");
     let mut ledger = source::open_with(config, Freshness::default(), || {
+        if let Some(loss) = loss.take_if(|_| !holds_chain(&config.data_dir)) {
+            return Err(loss);
+        }
         let mut dense = Parameters::dense();
         dense.dim = table.dim();
         let (chain, created) = chain_dir::open_or_create_with(&config.local(), dense)?;
@@ -70,18 +80,20 @@ pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(
     Ok((ledger, spread))
 }
 
-/// Creates the collection if there is none, and returns the height of its creation.
+/// Creates the collection if there is none, unless the import would have a `loss`. Returns the height of its creation.
 pub(super) fn open_collection(
     config: &Config,
     ledger: &Ledger,
     table: &Table<'_>,
     name: &str,
     asked: Option<Metric>,
+    loss: &mut Option<Failure>,
 ) -> Result<u64, Failure> {
-    let metric = asked.or_else(|| table.recorded_metric()).unwrap_or(Metric::Cosine);
+    let metric = asked.or(table.recorded_metric()?).unwrap_or(Metric::Cosine);
     let (whole, dim) = (ledger.on_shard(None), table.dim().get());
     let collection = match whole.collection(name, None) {
         Err(error) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
+            loss.take().map_or(Ok(()), Err)?;
             notice::info(
                 &config.local(),
                 format_args!("creating the collection {name} with dimension {dim} and the metric {metric}"),

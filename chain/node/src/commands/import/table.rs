@@ -1,35 +1,33 @@
 //! The file of an import: what each row writes, and the checks that all rows pass before any is written.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
 use std::num::NonZeroU32;
 
 use tensor_chain::contract::CONTRACT_KEY;
-use tensor_chain::document::{DOCUMENT_KEY_PREFIX, Document, MAX_COLLECTION_NAME_BYTES};
+use tensor_chain::document::{DOCUMENT_KEY_PREFIX, Document, MAX_COLLECTION_NAME_BYTES, document_key};
 use tensor_chain::{
-    CODEBOOK_KEY, IMPORT_KEY_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, MAX_EMBEDDING_DIM,
-    MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation,
+    CODEBOOK_KEY, IMPORT_KEY_PREFIX, IMPORT_VALUE_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS,
+    MAX_EMBEDDING_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation,
 };
 use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Rule, Subject};
-use tensor_datasets::files::{Loaded, Rows};
+use tensor_datasets::files::{Cells, IdSpelling, Loaded, Rows};
+use tensor_datasets::tasks::coarse_column;
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
-use tensor_tools::format::counted;
-use tensor_tools::notice;
 use tensor_tools::progress::Progress;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::contents::Contents;
-use super::documents::Metadata;
+use super::documents::{Metadata, recorded_metric};
 use super::{ImportArgs, ImportKind, marker};
-use crate::commands::documents::METRIC_PROPERTY;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
-/// Goes before a row's key to name its value, where the key itself holds the vector.
-pub(in crate::commands) const VALUE_PREFIX: &str = "value/";
 /// A stored vector can hold every magnitude up to this, and a little more.
 const SAFE_MAGNITUDE: f32 = 2e9;
+/// Rounding moves no component by over 0.5 unless one exceeds this.
+const EXACT_MAGNITUDE: f32 = 16_000.0;
 /// Upper bounds in bytes: an operation's tag and lengths, its JSON syntax, and an f32 as text.
 const OPERATION_BYTES: usize = 16;
 const OPERATION_JSON_BYTES: usize = 64;
@@ -64,10 +62,12 @@ impl Size {
 pub(super) struct Table<'a> {
     args: &'a ImportArgs,
     loaded: Loaded,
+    spelling: IdSpelling,
     dim: NonZeroU32,
     all_indices: Vec<u32>,
     /// In a series with named columns, the key of each column.
     column_keys: Vec<String>,
+    numbers: Option<Cells>,
     /// If the rows become documents.
     metadata: Option<Metadata>,
     /// The stored length of each document without its vector, once it is checked.
@@ -77,7 +77,7 @@ pub(super) struct Table<'a> {
 
 impl<'a> Table<'a> {
     pub(super) fn new(args: &'a ImportArgs, contents: Contents) -> Result<Self, Failure> {
-        let Contents { loaded, metadata, .. } = contents;
+        let Contents { loaded, spelling, metadata, numbers, .. } = contents;
         let file = args.file.display();
         let dim = loaded.rows.dim();
         let supported = u32::try_from(dim).ok().filter(|&dim| dim <= MAX_EMBEDDING_DIM);
@@ -94,9 +94,11 @@ impl<'a> Table<'a> {
         Ok(Self {
             args,
             loaded,
+            spelling,
             dim,
             all_indices,
             column_keys,
+            numbers,
             metadata,
             lengths: Vec::new(),
             fingerprint: 0,
@@ -113,9 +115,18 @@ impl<'a> Table<'a> {
         self.loaded.respelling.as_deref()
     }
 
+    /// How its keys were spelled when it was read.
+    pub(super) const fn spelling(&self) -> IdSpelling {
+        self.spelling
+    }
+
     /// The metric of the collection that the file was exported from.
-    pub(super) fn recorded_metric(&self) -> Option<tensor_kernels::Metric> {
-        self.loaded.table.as_ref()?.property(METRIC_PROPERTY)?.parse().ok()
+    pub(super) fn recorded_metric(&self) -> Result<Option<tensor_kernels::Metric>, Failure> {
+        self.loaded.table.as_ref().map_or(Ok(None), recorded_metric)
+    }
+
+    pub(super) const fn has_key_column(&self) -> bool {
+        self.loaded.ids.is_some()
     }
 
     /// The name of each component, if there are several and the file has them in columns of their own.
@@ -163,7 +174,7 @@ impl<'a> Table<'a> {
         {
             let value_key = |row| match self.mode() {
                 Mode::Deltas => Some((row, self.key(row))),
-                _ => self.value(row).map(|_| (row, format!("{VALUE_PREFIX}{}", self.key(row)))),
+                _ => self.value(row).map(|_| (row, format!("{IMPORT_VALUE_PREFIX}{}", self.key(row)))),
             };
             let columns =
                 self.column_keys.iter().filter(|_| first < self.rows()).map(|key| (first, key.clone()));
@@ -234,10 +245,11 @@ impl<'a> Table<'a> {
                 return Err(self.failure(row, reason));
             }
             if self.mode() != Mode::Deltas {
-                check_key(&format!("{VALUE_PREFIX}{key}")).map_err(|reason| self.failure(row, reason))?;
+                check_key(&format!("{IMPORT_VALUE_PREFIX}{key}"))
+                    .map_err(|reason| self.failure(row, reason))?;
             }
         }
-        if has_large_value(self.stored(row).1) {
+        if exceeds(self.stored(row).1, SAFE_MAGNITUDE) {
             self.vector(row)?;
         }
         if self.mode() == Mode::Series {
@@ -261,7 +273,7 @@ impl<'a> Table<'a> {
     fn check_overwrites(&self) -> Result<(), Failure> {
         let mut taken: HashSet<String> = self.column_keys.iter().cloned().collect();
         if self.loaded.values.is_some() && self.mode() != Mode::Deltas && !self.has_documents() {
-            taken.extend((0..self.rows()).map(|row| format!("{VALUE_PREFIX}{}", self.key(row))));
+            taken.extend((0..self.rows()).map(|row| format!("{IMPORT_VALUE_PREFIX}{}", self.key(row))));
         }
         if !taken.is_empty()
             && let Some(row) = (0..self.rows()).find(|&row| taken.contains(&self.key(row)))
@@ -276,18 +288,45 @@ impl<'a> Table<'a> {
         Ok(())
     }
 
-    pub(super) fn warn_of_repeated_keys(&self, config: &Config) {
-        let mut seen = HashSet::new();
-        let ids = self.loaded.ids.iter().flatten().enumerate();
-        let mut repeated = ids.filter(|&(_, id)| !seen.insert(id));
-        if let Some((first, _)) = repeated.next() {
-            let file = self.args.file.display();
-            let count = counted(repeated.count() as u64 + 1, "repeated key");
-            notice::warning(
-                &config.local(),
-                format_args!("{file}: {count} (first: row {first}); the last row wins"),
-            );
-        }
+    /// Describes the first thing that the ledger would not hold as the file has it.
+    pub(super) fn loss(&self) -> Option<Failure> {
+        let loss = match self.mode() {
+            Mode::Vectors => self.repeated_key().or_else(|| self.coarse_value()),
+            Mode::Deltas => self.coarse_value(),
+            Mode::Series => None,
+        };
+        loss.as_ref().map(untouched)
+    }
+
+    /// Describes a column that the vectors cannot hold.
+    pub(super) fn coarse_column(&self) -> Option<String> {
+        let fault = coarse_column((&self.loaded.rows).into(), &self.loaded.columns)?;
+        Some(format!("{}: {fault}", self.args.file.display()))
+    }
+
+    fn coarse_value(&self) -> Option<Failure> {
+        let of_row = |row| {
+            let stored = self.sparse(row).and_then(|vector| DeltaVector::for_storage(&vector));
+            stored.err().map(|error| self.failure(row, error))
+        };
+        let mut large = (0..self.rows()).filter(|&row| exceeds(self.stored(row).1, EXACT_MAGNITUDE));
+        self.coarse_column().map(|fault| Failure::new(Exit::Failed, fault)).or_else(|| large.find_map(of_row))
+    }
+
+    fn repeated_key(&self) -> Option<Failure> {
+        let content =
+            |row| (self.stored(row), self.value(row), self.metadata.as_ref().map(|all| all.of(row)));
+        let mut first_rows = HashMap::new();
+        self.loaded.ids.iter().flatten().enumerate().find_map(|(row, id)| {
+            let first = *first_rows.entry(id).or_insert(row);
+            (first != row && content(first) != content(row)).then(|| {
+                let remedy = "name a --key-column that tells them apart, or leave it out to number the rows";
+                self.failure(
+                    row,
+                    format!("it differs from row {first}, which has the same key {id:?}; {remedy}"),
+                )
+            })
+        })
     }
 
     pub(super) fn size(&self, row: usize) -> Size {
@@ -306,12 +345,12 @@ impl<'a> Table<'a> {
         }
         if self.loaded.values.is_some() && self.mode() != Mode::Deltas && !self.has_documents() {
             operations += 1;
-            keys += VALUE_PREFIX.len() + key;
+            keys += IMPORT_VALUE_PREFIX.len() + key;
         }
         if self.mode() == Mode::Series {
             operations += self.column_keys.len();
             keys += self.column_keys.iter().map(String::len).sum::<usize>();
-            values += self.column_keys.len() * NUMBER_BYTES;
+            values += self.numbers(row).map(str::len).sum::<usize>();
             vectors += 1;
             vector_bytes += vector(dim);
         }
@@ -332,13 +371,12 @@ impl<'a> Table<'a> {
             operations.push(Operation::Put { key, data: value.unwrap_or_default().to_vec() });
             return Ok(());
         }
-        let value =
-            value.map(|data| Operation::Put { key: format!("{VALUE_PREFIX}{key}"), data: data.to_vec() });
+        let value = value
+            .map(|data| Operation::Put { key: format!("{IMPORT_VALUE_PREFIX}{key}"), data: data.to_vec() });
         operations.push(Operation::Embed { key, vector: self.vector(row)? });
         operations.extend(value);
-        // Only dense files have named columns.
-        for (key, number) in self.column_keys.iter().zip(self.stored(row).1) {
-            operations.push(Operation::Put { key: key.clone(), data: format!("{number:?}").into_bytes() });
+        for (key, number) in self.column_keys.iter().zip(self.numbers(row)) {
+            operations.push(Operation::Put { key: key.clone(), data: number.into() });
         }
         Ok(())
     }
@@ -391,14 +429,33 @@ impl<'a> Table<'a> {
     }
 
     fn vector(&self, row: usize) -> Result<DeltaVector, Failure> {
+        round(self.sparse(row)).map_err(|error| self.failure(row, error))
+    }
+
+    fn sparse(&self, row: usize) -> Result<SparseVec, KernelError> {
         let (indices, values) = self.stored(row);
-        let vector = match self.loaded.rows {
+        match self.loaded.rows {
             Rows::Sparse(_) => SparseVec::new(self.dim.get(), indices.to_vec(), values.to_vec()),
             // Faster than picking the components out, and refused if one is zero.
             _ => SparseVec::new(self.dim.get(), self.all_indices.clone(), values.to_vec())
                 .or_else(|_| SparseVec::from_dense(values)),
-        };
-        round(vector).map_err(|error| self.failure(row, error))
+        }
+    }
+
+    /// The cells of a row of a series.
+    fn numbers(&self, row: usize) -> impl Iterator<Item = &str> {
+        self.numbers
+            .iter()
+            .flat_map(move |cells| cells.row(row))
+            .map(|cell| cell.as_deref().unwrap_or_default())
+    }
+
+    /// The key that holds a row in the ledger, which differs for a document.
+    pub(super) fn stored_key(&self, row: usize) -> Option<String> {
+        match &self.args.collection {
+            Some(name) => document_key(name, &self.key(row)).ok(),
+            None => Some(self.key(row)),
+        }
     }
 
     pub(super) fn key(&self, row: usize) -> String {
@@ -444,10 +501,10 @@ fn copy_as_bytes(values: &[f32], words: &mut [[u8; 4]]) {
     }
 }
 
-fn has_large_value(values: &[f32]) -> bool {
+fn exceeds(values: &[f32], magnitude: f32) -> bool {
     // This crate's loops are not vectorised. The union of all bits is a cheaper bound, which settles values below 2.
     let union = values.iter().fold(0, |union, value| union | value.to_bits());
-    union << 1 > SAFE_MAGNITUDE.to_bits() << 1 && values.iter().any(|value| value.abs() > SAFE_MAGNITUDE)
+    union << 1 > magnitude.to_bits() << 1 && values.iter().any(|value| value.abs() > magnitude)
 }
 
 fn add_part(hash: &mut Xxh3Default, part: &[u8]) {

@@ -55,6 +55,9 @@ pub(super) async fn checkpoint(
 pub(super) struct ProofParams {
     /// Proves that the block at this height wrote the key, instead of the key's current value.
     write: Option<u64>,
+    /// Allows the proof of a write to disclose the other keys and values of its transaction.
+    #[serde(default)]
+    whole_transaction: bool,
     /// Prove the value in an earlier state: at a height, a token of `/v1/begin`, an RFC 3339 time, or the end of a date.
     #[cfg_attr(test, param(value_type = Option<String>))]
     at: Option<Past>,
@@ -64,7 +67,7 @@ pub(super) struct ProofParams {
 #[cfg_attr(test, utoipa::path(get, path = "/v1/audit/proof/{key}", operation_id = "audit_proof",
     params(("key" = String, Path), ProofParams), responses(
     (status = 200, description = "A proof", body = String, content_type = "text/plain"),
-    (status = 400, description = "The block does not write the key", body = wire::ProblemBody),
+    (status = 400, description = "The block does not write the key, or its transaction has other keys", body = wire::ProblemBody),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
     (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
     (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
@@ -72,7 +75,7 @@ pub(super) struct ProofParams {
 pub(super) async fn proof(
     State(service): State<Arc<Service>>,
     Key(key): Key,
-    Params(ProofParams { write, at }): Params<ProofParams>,
+    Params(ProofParams { write, whole_transaction, at }): Params<ProofParams>,
 ) -> Result<String, Refusal> {
     if let Some(at) = at {
         write.map_or(Ok(()), |_| Err(invalid("at", "give either at or write")))?;
@@ -92,6 +95,7 @@ pub(super) async fn proof(
         return Ok(auditor.signed(move |tree, chain| tree.include(chain, &key, proof)).await?.to_string());
     }
     let make = move |tree: &mut BlockTree, chain: &TensorChain| match write {
+        Some(height) if whole_transaction => tree.prove_transaction(chain, &key, Height(height)),
         Some(height) => tree.prove_write(chain, &key, Height(height)),
         None => tree.prove_value(chain, &key),
     };

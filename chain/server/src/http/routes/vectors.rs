@@ -65,7 +65,7 @@ pub(super) async fn put(
     preconditions: Preconditions,
     Json(wire::PutVector { vector }): Json<wire::PutVector>,
 ) -> Result<Response, Refusal> {
-    let vector = DeltaVector::from_sparse(&validated(&service, vector)?).map_err(InvalidVector::from)?;
+    let vector = DeltaVector::for_storage(&validated(&service, vector)?).map_err(InvalidVector::from)?;
     conditional::write(&service, session.0, preconditions, Operation::Embed { key, vector })
         .await
         .map(kv::tagged_receipt)

@@ -87,17 +87,19 @@ impl Connection {
         ))?;
         // Clients expect one row in each message, and the binary header with the first.
         let (mut data, mut count) = (BytesMut::new(), 0);
-        let (value, mut has_bytes) = (fields.iter().position(|field| field.name == "value"), false);
+        let value = fields.iter().position(|field| field.name == "value");
         format.write_header(&fields, &mut data);
         if format.has_header {
             self.socket.send(&CopyData::new(data.split().freeze()))?;
         }
         while let Some(page) = self.session.fetch(&mut rows).await? {
             for row in &page {
+                if value.and_then(|column| row.get(column)).is_some_and(stands_for_bytes) {
+                    return Err(not_text().into());
+                }
                 let ((), _held) = self.encoded(row, || format.write_row(&fields, row, &mut data))?;
                 self.socket.send(&CopyData::new(std::mem::take(&mut data).freeze()))?;
                 self.socket.flush_if_full().await?;
-                has_bytes |= value.and_then(|column| row.get(column)).is_some_and(stands_for_bytes);
                 count += 1;
             }
         }
@@ -106,11 +108,6 @@ impl Connection {
             self.socket.send(&CopyData::new(data.freeze()))?;
         }
         self.socket.send(&CopyDone::new())?;
-        if has_bytes {
-            let message = "values that are not text were written as \\x and hex digits, and COPY FROM would store those \
-                characters; to move them, select value::bytea and INSERT it as a bytea";
-            self.session.warn(SqlState("01000"), message);
-        }
         Ok(count)
     }
 
@@ -168,6 +165,12 @@ fn stands_for_bytes(value: &Value) -> bool {
         && matches!(Value::parse(text, Type::Bytea), Ok(Value::Bytes(bytes)) if Value::text_of(bytes.clone()) == *value)
 }
 
+fn not_text() -> Error {
+    let message = "a value is not text, and COPY FROM would store its hex digits in the place of its bytes";
+    Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, message)
+        .with_hint("Copy a query that selects value::bytea, and INSERT that as a bytea.")
+}
+
 /// Says what a failed `COPY` leaves behind.
 fn after(committed: u64, mut failure: Failure) -> Failure {
     if let (1.., Failure::Error(error) | Failure::Fatal(error)) = (committed, &mut failure) {
@@ -183,9 +186,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_values_that_are_not_text_get_the_warning() {
-        let warns = |stored: &[u8]| stands_for_bytes(&Value::text_of(stored.to_vec()));
-        assert!(warns(b"\xff") && warns(b"a\0"));
-        assert!(!warns(b"text") && !warns(br"\x41") && !warns(br"\xyz"));
+    fn only_values_that_are_not_text_are_refused() {
+        let is_refused = |stored: &[u8]| stands_for_bytes(&Value::text_of(stored.to_vec()));
+        assert!(is_refused(b"\xff") && is_refused(b"a\0"));
+        assert!(!is_refused(b"text") && !is_refused(br"\x41") && !is_refused(br"\xyz"));
     }
 }
