@@ -389,3 +389,27 @@ def test_a_silent_server_times_out_and_can_be_interrupted():
         accepted[0].close()
         with pytest.raises(ConnectionError):
             tc.connect(url, timeout=0.1)
+
+
+def test_numbers_that_rounding_would_lose_are_refused_and_nothing_is_written():
+    ledger = tc.Ledger(None, dim=3)
+    notes = ledger.create_collection("notes", 3)
+    ledger.add("sum", [40000, 0, 0])
+    height, coarse = ledger.height, [450000, 3, 0.031]
+
+    def in_a_transaction():
+        with ledger.transaction() as transaction:
+            transaction.put_vector("key", coarse)
+
+    for write in [
+        lambda: ledger.put_vector("key", coarse),
+        lambda: ledger.put_vectors(["a", "b"], [[1, 2, 3], coarse]),
+        lambda: ledger.add("key", coarse),
+        lambda: ledger.add("sum", [1, 0, 0]),
+        lambda: notes.put("id", coarse),
+        lambda: notes.put_many(["a", "b"], [[1, 2, 3], coarse]),
+        in_a_transaction,
+    ]:
+        with pytest.raises(ValueError, match="16-bit"):
+            write()
+    assert ledger.height == height

@@ -54,10 +54,11 @@ pub(crate) fn restrict(path: &Path) {
 }
 
 /// Makes a data directory that is open to other users private. Its entries too, because a mount point may belong to
-/// another user.
-pub(crate) fn close_to_others(dir: &Path) {
+/// another user. `key` keeps its mode, so that a key which others could read is still refused.
+pub(crate) fn close_to_others(dir: &Path, key: &Path) {
     if platform::mode(dir).is_some_and(|mode| mode & OTHERS != 0) {
-        fs::read_dir(dir).into_iter().flatten().flatten().for_each(|entry| restrict(&entry.path()));
+        let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+        entries.filter(|entry| entry != key).for_each(|entry| restrict(&entry));
         platform::limit_mode(dir, OWNER);
     }
 }

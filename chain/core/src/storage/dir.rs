@@ -128,7 +128,7 @@ impl DataDir {
         if format.is_none() {
             atomic_write(path.join(FORMAT_FILE), format_line(1).as_bytes()).map_err(fail)?;
         }
-        close_to_others(path);
+        close_to_others(path, &path.join(IDENTITY_FILE));
         let removed = sweep_orphans(path).map_err(fail)?;
         if removed > 0 {
             tracing::warn!(dir = %path.display(), removed, "removed temporary files left by a crash");

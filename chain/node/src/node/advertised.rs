@@ -21,17 +21,21 @@ pub(crate) fn has_run(dir: &Path) -> bool {
     dir.join(FILE_NAME).exists()
 }
 
+/// The record of the last start, if there is one.
+pub(super) fn read_last(dir: &Path) -> Option<String> {
+    fs::read(dir.join(FILE_NAME)).ok().map(String::from_utf8_lossy_owned)
+}
+
 /// Refuses a move while the member still responds where it was. This directory is then a copy, and the others would take
 /// it for the member.
 pub(super) async fn refuse_copy(
     dir: &Path,
+    last: Option<&str>,
     peer_address: &str,
     transport: &Transport,
 ) -> Result<(), Failure> {
-    let last = fs::read_to_string(dir.join(FILE_NAME)).unwrap_or_default();
-    let Some((last, _)) = last.split_once(' ').filter(|(last, _)| *last != peer_address) else {
-        return Ok(());
-    };
+    let last = last.and_then(|record| record.split_once(' '));
+    let Some((last, _)) = last.filter(|(last, _)| *last != peer_address) else { return Ok(()) };
     if !has_seen_members(dir) || !transport.has_twin_at(last).await {
         return Ok(());
     }
@@ -53,13 +57,12 @@ pub(super) struct Advertised {
 
 impl Advertised {
     /// Compares `me` with the last start. Without a record of one, the node has not moved.
-    pub(super) async fn load(dir: &Path, me: &Peer, replica: &Replica) -> Self {
+    pub(super) async fn load(dir: &Path, last: Option<&str>, me: &Peer, replica: &Replica) -> Self {
         // A replica that has stopped is reported by `Node::failed`.
         let members = replica.members().await.unwrap_or_default();
         let is_member = members.iter().any(|member| member.peer.node == me.node);
         let file = dir.join(FILE_NAME);
-        let last = fs::read(&file).ok();
-        let is_unchanged = last.as_deref() == Some(record(me).as_bytes());
+        let is_unchanged = last == Some(&record(me));
         let has_moved = is_member && last.is_some() && !is_unchanged;
         let advertised = Self { file, me: me.clone(), has_moved };
         if has_moved {

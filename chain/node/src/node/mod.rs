@@ -172,7 +172,8 @@ impl Node {
         let transport = Transport::new(Arc::clone(&identity), cluster, known.clone(), limits.transport());
         // Before this node listens, since its last address may be another name of its new one.
         let peer_address = advertise_peer.clone().unwrap_or_else(|| listen_peer.to_string());
-        advertised::refuse_copy(&data_dir, &peer_address, &transport).await?;
+        let last = advertised::read_last(&data_dir);
+        advertised::refuse_copy(&data_dir, last.as_deref(), &peer_address, &transport).await?;
         let listener =
             TcpListener::bind(listen_peer).await.map_err(|error| cannot_listen(listen_peer, &error))?;
         let bound = listener.local_addr().map_err(|error| cannot_listen(listen_peer, &error))?;
@@ -219,7 +220,7 @@ impl Node {
         let starting_gossip = async {
             exposure.check_tokens(&replica)?;
             let store = crdt_files::open(&data_dir, cluster, has_peers)?;
-            let advertised = Advertised::load(&data_dir, &me, &replica).await;
+            let advertised = Advertised::load(&data_dir, last.as_deref(), &me, &replica).await;
             let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
             let gossip = host.start(identity, store, detector, &limits, kernels)?;
             Ok((advertised, host, gossip))

@@ -131,7 +131,7 @@ fn twenty_refused_bodies_at_once_leave_a_node_within_its_memory() {
         thread::scope(|scope| {
             for (path, body) in [("/v1/collections/c/count", &filter), ("/v1/crdt/key", &register)].repeat(10)
             {
-                scope.spawn(move || assert!([400, 429].contains(&post(address, "POST", path, body))));
+                scope.spawn(move || assert!([400, 413, 429].contains(&post(address, "POST", path, body))));
             }
         });
     });

@@ -94,7 +94,10 @@ impl Bench {
         let dir: PathBuf = tempfile::tempdir_in(&self.dir).unwrap().keep();
         let file = dir.with_added_extension(format).to_str().unwrap().to_owned();
         if !self.command(&[&["export", "--out", &file], export].concat()) {
-            assert!(["csv", "tsv"].contains(&format) && !Path::new(&file).exists(), "{format}: {export:?}");
+            assert!(
+                ["csv", "tsv", "xlsx"].contains(&format) && !Path::new(&file).exists(),
+                "{format}: {export:?}"
+            );
             return None;
         }
         let output =

@@ -24,7 +24,8 @@ fn additions_merge_or_are_refused_by_their_class() {
 
     dir.ok("put v --vector [1,1,1,1]");
     dir.fails("add v --begin-height 4 --vector [0,0,0,1]", 8, "\"v\" was written since");
-    assert!(dir.ok("add v --vector [0.000001,0,0,0]").0.ends_with("the sum was rounded\n"));
+    dir.fails("add v --vector [0.000001,0,0,0]", 1, "would be lost");
+    assert!(dir.ok("add v --vector [0.001,0,0,0]").0.ends_with("the sum was rounded\n"));
     dir.ok("verify --full");
 }
 

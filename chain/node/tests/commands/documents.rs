@@ -145,8 +145,8 @@ fn an_export_and_an_import_keep_the_metric() {
     dir.ok("export documents --collection notes --out out.parquet");
     dir.ok(&import("out.parquet --collection copy"));
     assert_eq!(dir.json("collection list")["collections"][0]["metric"], "l2");
-    assert!(dir.ok("export documents --collection notes --out out.jsonl").1.contains("--metric l2"));
-    dir.ok(&import("out.jsonl --collection another --metric l2"));
+    dir.ok("export documents --collection notes --out out.jsonl");
+    dir.ok(&import("out.jsonl --collection another"));
     assert_eq!(dir.json("collection list")["collections"][0]["metric"], "l2");
     dir.fails(&import("out.jsonl --collection copy --metric dot"), 1, "has l2");
 }

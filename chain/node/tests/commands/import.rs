@@ -123,7 +123,7 @@ fn a_series_has_one_block_for_each_row() {
             blocks(&chain).iter().map(delta).collect::<Vec<_>>(),
             changes.map(|change| rounded(&change))
         );
-        assert_eq!(chain.get_at("usd", Height(2)).unwrap().unwrap(), b"3.0");
+        assert_eq!(chain.get_at("usd", Height(2)).unwrap().unwrap(), b"3");
         assert_eq!(chain.list("", None, 9).unwrap(), ["jpy", "mon", "tue", "usd", "wed"]);
     }
 }
@@ -207,10 +207,12 @@ fn an_export_keeps_binary_values_and_reads_one_height() {
 }
 
 #[test]
-fn import_warns_of_a_column_that_it_cannot_store() {
+fn import_refuses_a_column_that_it_cannot_store() {
     let dir = Workdir::new();
     dir.write("a.csv", "name,rate,volume\na,0.05,2000000\nb,0.95,2100000\nc,3.5,2200000\n");
-    assert!(dir.ok("import a.csv --key-column name --data-dir chain").1.contains("column `rate`"));
+    dir.fails("import a.csv --key-column name --data-dir chain", 1, "column `rate`");
+    assert!(!dir.path("chain").exists());
+    assert!(dir.ok("import a.csv --series --data-dir chain").1.contains("column `rate`"));
     dir.ok("put d --vector [[1,2]] --data-dir chain");
     dir.fails("put d --vector [[1,2],[3,4]] --data-dir chain", 2, "found 2 rows");
 }

@@ -1,10 +1,10 @@
-//! `import` warns of columns that differ from those of the first import.
+//! `import` stores columns as the first import did.
 
 use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS, Operation, TensorChain, TensorStore};
 
 use crate::workdir::Workdir;
 
-const WARNING: &str = "differ in their names or order";
+const REORDERED: &str = "in the order of the first import";
 
 /// The keys of version 1 for the columns `w,h`, hashed by another implementation of XXH3.
 const RECORD: [&str; 3] = [
@@ -25,31 +25,36 @@ fn import(dir: &Workdir, args: &str) -> String {
 }
 
 #[test]
-fn the_warning_names_the_order_that_mends_the_vectors() {
+fn columns_are_stored_by_name_or_refused() {
     let dir = with_files();
-    assert!(!import(&dir, "first.csv").contains(WARNING));
+    assert!(!import(&dir, "first.csv").contains(REORDERED));
     for args in ["second.csv", "second.csv --again"] {
-        let said = import(&dir, args);
-        assert!(said.contains("the columns h,w differ") && said.contains("--columns w,h\n"), "{said}");
+        assert!(import(&dir, args).contains(REORDERED));
     }
-    assert!(!import(&dir, "second.csv --columns w,h").contains(WARNING));
+    assert!(!import(&dir, "second.csv --columns w,h").contains(REORDERED));
+    dir.write("other.csv", "id,x,y\nd,3,70\n");
+    dir.fails("import other.csv --key-column id --data-dir c", 1, "x,y are not the columns w,h");
     assert_eq!(dir.ok("get b --data-dir c").0, dir.ok("get a --data-dir c").0);
     assert_eq!(dir.ok("list --data-dir c").0, "a\nb\n");
-    assert_eq!(dir.json("export history --out h.csv --data-dir c")["rows"], 4);
+    assert_eq!(dir.json("export history --out h.csv --data-dir c")["rows"], 3);
 
     dir.ok("prune --before 3 --data-dir c");
-    assert!(import(&dir, "second.csv --prefix p/").contains("--columns in the earlier order"));
+    dir.fails("import second.csv --prefix p/ --key-column id --data-dir c", 1, "name those with --columns");
     dir.write("upper.csv", "id,W,H\nc,2,80\n");
-    assert!(!import(&dir, "upper.csv").contains(WARNING));
+    assert!(!import(&dir, "upper.csv").contains(REORDERED));
 }
 
 #[test]
 fn each_collection_has_its_own_columns() {
     let dir = with_files();
-    for (flags, warns) in
+    for (flags, is_reordered) in
         [("w,h --collection x", false), ("h,w --collection y", false), ("h,w --collection x", true)]
     {
-        assert_eq!(import(&dir, &format!("first.csv --columns {flags}")).contains(WARNING), warns, "{flags}");
+        assert_eq!(
+            import(&dir, &format!("first.csv --columns {flags}")).contains(REORDERED),
+            is_reordered,
+            "{flags}"
+        );
     }
 }
 
@@ -63,8 +68,8 @@ fn a_record_of_version_1_is_read() {
     let changeset = Changeset::new(None, [].into(), deletions.into(), None).unwrap();
     assert!(chain.commit_changesets(&[changeset]).unwrap()[0].is_ok());
     drop(chain);
-    assert!(import(&dir, "second.csv").contains("--columns w,h\n"));
-    assert!(!import(&dir, "first.csv").contains(WARNING));
+    assert!(import(&dir, "second.csv").contains(REORDERED));
+    assert!(!import(&dir, "first.csv").contains(REORDERED));
 }
 
 #[test]

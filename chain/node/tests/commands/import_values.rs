@@ -82,14 +82,19 @@ fn reserved_keys_are_refused() {
 }
 
 #[test]
-fn a_column_that_rounding_loses_is_reported_unless_the_rows_are_embeddings() {
-    fn warns<const DIM: usize>() -> bool {
+fn a_column_that_rounding_loses_is_refused_unless_the_rows_are_embeddings() {
+    fn with_rows<const DIM: usize>() -> Workdir {
         let dir = Workdir::new();
         dir.matrix::<DIM>(
             "rows",
             &[1e-9, 2e-9, 3e-9].map(|tiny| std::array::from_fn(|at| if at == 1 { tiny } else { 1.0 })),
         );
-        dir.ok("import rows.npy").1.contains("column 1: ")
+        dir
     }
-    assert!(warns::<4>() && !warns::<384>());
+    with_rows::<4>().fails("import rows.npy", 1, "column 1: ");
+
+    let embeddings = with_rows::<384>();
+    embeddings.ok("import rows.npy");
+    embeddings.ok("convert rows.npy --out rows.csv");
+    embeddings.ok("import rows.csv --data-dir other");
 }

@@ -86,8 +86,8 @@ fn import_and_export(dir: &Workdir, at: &dyn Fn(&str) -> String) {
 
     dir.write("named.csv", "w,h\n1.5,90\n");
     let import = |columns| dir.ok(&at(&format!("import named.csv --collection named --columns {columns}"))).1;
-    assert!(!import("w,h").contains("differ"));
-    assert!(import("h,w").contains("again with --columns w,h\n"));
+    assert!(!import("w,h").contains("in the order of"));
+    assert!(import("h,w").contains("in the order of the first import"));
 }
 
 #[test]

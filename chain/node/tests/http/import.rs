@@ -11,11 +11,11 @@ use crate::command_line::run;
 use crate::solo::Mood;
 use crate::{Node, until};
 
-/// Writes `rows.jsonl`: rows of the node's dimension, in which every key occurs several times.
+/// Writes `rows.jsonl`: rows of the node's dimension.
 fn write_rows(dir: &Path, count: usize) {
     let row = |row: usize| {
         let vector: Vec<f32> = (0..128).map(|at| (row * 128 + at) as f32 * 0.013 - 9.0).collect();
-        format!("{{\"key\": \"k{}\", \"note\": \"n{row}\", \"vector\": {vector:?}}}\n", row % 3)
+        format!("{{\"key\": \"k{row}\", \"note\": \"n{row}\", \"vector\": {vector:?}}}\n")
     };
     fs::write(dir.join("rows.jsonl"), (0..count).map(row).collect::<String>()).unwrap();
 }
@@ -47,7 +47,7 @@ fn a_cluster_imports_and_exports_what_a_directory_does() {
         })
     });
     assert_eq!(exports[0], exports[1]);
-    assert_eq!(exports[0].each_ref().map(Vec::len), [15, 50, 6]);
+    assert_eq!(exports[0].each_ref().map(Vec::len), [50, 50, 20]);
 
     fs::write(dir.join("short.csv"), "x,y\n1.5,2.5\n").unwrap();
     let (code, _, stderr) = run(dir, &["import", "short.csv", "--endpoint", &node.url()]);
@@ -74,6 +74,7 @@ fn an_import_that_is_interrupted_after_a_lost_response_continues() {
     assert!(ok(dir.path(), &args).contains("resuming at row 1"));
     let chain = node.solo.the_chain();
     assert_eq!(chain.height(), Height(5));
-    assert_eq!(["k0", "k1", "k2"].map(|key| chain.history(key).unwrap().len()), [2, 2, 1]);
-    assert_eq!(chain.list("", None, 9).unwrap(), ["k0", "k1", "k2"]);
+    let keys = ["k0", "k1", "k2", "k3", "k4"];
+    assert_eq!(keys.map(|key| chain.history(key).unwrap().len()), [1; 5]);
+    assert_eq!(chain.list("", None, 9).unwrap(), keys);
 }

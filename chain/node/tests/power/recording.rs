@@ -198,6 +198,8 @@ impl Process<'_> {
                 | "sendmsg" | "ftruncate" | "fsync" | "fdatasync" | "fcntl" | "dup" | "ioctl",
                 None,
             ) => {}
+            // No write depends on a mode.
+            ("chmod" | "fchmodat", _) => {}
             ("mmap", _) if !args[3].contains("MAP_SHARED") || !args[2].contains("PROT_WRITE") => {}
             _ => assert!(!self.concerns(call), "the model of a disk does not know {call:?}"),
         }

@@ -112,8 +112,15 @@ fn the_caller_learns_of_rounding() {
     let chain = chain();
     chain.add(KEY, delta(&[20_000.0, 0.0])).unwrap();
     assert!(!chain.add(KEY, delta(&[0.0, 1.0])).unwrap().merges[0].rounded);
-    assert!(chain.add(KEY, delta(&[0.0, 0.25])).unwrap().merges[0].rounded);
-    assert_eq!(held(&chain), [20_000.0, 1.0]);
+    assert!(chain.add(KEY, delta(&[0.0, 1.25])).unwrap().merges[0].rounded);
+    assert_eq!(held(&chain), [20_000.0, 2.0]);
+
+    // Nothing would be left of the first, and the second would be rounded by 0.5.
+    for lost in [[0.0, 0.25], [1.0, 0.5]] {
+        let refused = chain.add(KEY, delta(&lost)).unwrap_err();
+        assert!(refused.to_string().contains("would be lost or changed"), "{refused}");
+        assert_eq!(held(&chain), [20_000.0, 2.0]);
+    }
 }
 
 #[test]

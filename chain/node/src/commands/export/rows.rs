@@ -119,10 +119,13 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Whether a text does not read back as it is. CSV puts a `'` before a formula, and its readers trim spaces.
+/// Whether a text does not read back as it is. CSV puts a `'` before a formula, and a sheet's readers trim spaces.
 fn is_altered(destination: &Destination, text: &str) -> bool {
-    let is_csv = matches!(destination.format(), FileFormat::Csv | FileFormat::Tsv);
-    is_csv && (looks_like_formula(text) || text.trim() != text)
+    match destination.format() {
+        FileFormat::Csv | FileFormat::Tsv => looks_like_formula(text) || text.trim() != text,
+        FileFormat::Excel => text.trim() != text,
+        _ => false,
+    }
 }
 
 /// Refuses a text that would not read back as it is.
@@ -132,8 +135,8 @@ pub(super) fn check_cell(destination: &Destination, what: &str, text: &str) -> R
     }
     let start: String = text.chars().take(MAX_QUOTED_CHARS).collect();
     let message = format!(
-        "CSV cannot keep {what} {start:?}, which looks like a formula or has spaces around it; export to .parquet or \
-         .jsonl"
+        "this format cannot keep {what} {start:?}, which looks like a formula or has spaces around it; export to \
+         .parquet or .jsonl"
     );
     Err(Failure::new(Exit::Failed, message))
 }

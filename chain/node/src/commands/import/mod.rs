@@ -192,7 +192,7 @@ fn import<'a>(
     let marker_of = |table: &Table<'_>| Marker::new(table.fingerprint() ^ created, table.rows(), spread);
     let mut table = spelling::settle(config, args, ledger, table, marker_of)?;
     let mut columns = columns::compare(ledger, spread, &table, collection)?;
-    if !marker_of(&table).exists(ledger)? {
+    if marker_of(&table).read(ledger, args.again)?.row == 0 {
         match mem::replace(&mut columns, Columns::Same) {
             first @ Columns::First(_) => columns = first,
             _ if args.by_position => {}
@@ -203,14 +203,13 @@ fn import<'a>(
     }
 
     let marker = marker_of(&table);
-    if !marker.exists(ledger)? {
+    let start = marker.read(ledger, args.again)?;
+    if start.row == 0 {
         loss.map_or(Ok(()), Err)?;
-        if !args.replace {
+        if !args.replace && !marker.exists(ledger)? {
             taken::check_row_numbers(ledger, &table)?;
         }
     }
-    let start = marker.read(ledger, args.again)?;
-
     table.check_rules(&ledger.contract()?.rules, start.row)?;
 
     let mut imported = Imported {

@@ -30,6 +30,18 @@ async fn a_file_is_loaded_as_it_was_meant_or_refused() {
 }
 
 #[tokio::test]
+async fn bytes_that_would_come_back_as_their_spelling_are_not_copied() {
+    let server = Running::new(Options::default()).await;
+    let mut client = server.client().await;
+    assert_eq!(client.query(r"INSERT INTO kv VALUES ('k', '\xff0001'::bytea)").await, "C(INSERT 0 1) Z(I)");
+    for options in ["", "CSV", "BINARY"] {
+        assert_eq!(client.query(&format!("COPY kv TO STDOUT {options}")).await, "H E(22021) Z(I)");
+    }
+    let as_bytes = client.query("COPY (SELECT value::bytea FROM kv) TO STDOUT CSV").await;
+    assert_eq!(as_bytes, r"H d(\xff0001\n) c C(COPY 1) Z(I)");
+}
+
+#[tokio::test]
 async fn a_pause_of_the_client_counts_against_the_timeout() {
     let mut options = Options::default();
     options.idle_timeout = std::time::Duration::from_secs(20);
