@@ -16,7 +16,7 @@ const EMBEDDING_DIM: usize = 64;
 /// be empty.
 #[must_use]
 pub fn coarse_column(rows: RowsView<'_>, names: &[String]) -> Option<String> {
-    let is_numbered = |name: &String| name.ends_with(|last: char| last.is_ascii_digit());
+    let is_numbered = |name: &String| name.contains(|letter: char| letter.is_ascii_digit());
     if rows.dim() >= EMBEDDING_DIM && names.iter().all(is_numbered) {
         return None;
     }
@@ -84,8 +84,8 @@ pub fn coarse_column(rows: RowsView<'_>, names: &[String]) -> Option<String> {
         };
         let name = names.get(at).map_or_else(|| at.to_string(), |name| format!("`{name}`"));
         Some(format!(
-            "column {name}: {example}, because the components of a vector share one 16-bit scale; scale the \
-             columns to similar magnitudes, or store the numbers as values"
+            "column {name}: {example}, because the components of a vector share one 16-bit scale; standardise the \
+             columns, or leave this one out and store it as a value"
         ))
     };
     seen.iter().enumerate().find_map(describe)

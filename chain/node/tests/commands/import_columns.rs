@@ -38,6 +38,9 @@ fn columns_are_stored_by_name_or_refused() {
     assert_eq!(dir.ok("list --data-dir c").0, "a\nb\n");
     assert_eq!(dir.json("export history --out h.csv --data-dir c")["rows"], 3);
 
+    dir.ok("export vectors --out own.csv --data-dir c");
+    dir.ok("import own.csv --key-column key --prefix copy/ --data-dir c");
+
     dir.ok("prune --before 3 --data-dir c");
     dir.fails("import second.csv --prefix p/ --key-column id --data-dir c", 1, "name those with --columns");
     dir.write("upper.csv", "id,W,H\nc,2,80\n");

@@ -97,7 +97,7 @@ pub enum HostError {
     /// The folder is an earlier image or an earlier replica, and its shard has no other voter.
     #[error(
         "{} is not the replica that this node has used last, and no other voter has shard {shard}: mount or put back \
-         the right folder, or restore a backup. To go on without the writes that this one lacks, remove {}",
+         the right folder, or restore a backup. To use this folder, whatever it lacks, remove {}",
         path.display(),
         record.display()
     )]

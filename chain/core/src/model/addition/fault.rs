@@ -45,7 +45,7 @@ pub enum Fault {
     /// Rounding would move a component of the sum by 0.5 or more, or would undo the whole addition.
     #[error(
         "cannot add to key {key:?}: the sum does not fit in 16-bit fixed point, so the addition would be lost or \
-         changed; scale the numbers down, give large and small ones keys of their own, or store them as a value"
+         changed; give large and small numbers keys of their own, or store them as a value"
     )]
     Lost {
         /// The key.

@@ -16,6 +16,7 @@ use super::{
     generation,
 };
 use crate::primitives::atomic_io::settle_dir;
+use crate::primitives::private_files::restrict;
 
 /// Longest key that fjall takes, the byte of the space included.
 const MAX_STORED_KEY_BYTES: usize = u16::MAX as usize;
@@ -71,6 +72,7 @@ impl DiskIndex {
     }
 
     fn over(database: Database, dir: &Path, shares: usize) -> Self {
+        restrict(dir);
         let database = RwLock::new(Some(Arc::new(database)));
         Self { dir: dir.to_owned(), shares, database, next: Mutex::default(), next_in_line: Mutex::default() }
     }

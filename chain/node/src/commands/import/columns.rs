@@ -67,10 +67,11 @@ pub(super) fn compare(
         return Ok(Columns::Reordered(order));
     }
     let place = collection.map_or("this ledger".to_owned(), |(name, _)| format!("the collection {name}"));
+    let remedy = if earlier.is_some() { "rename them" } else { "name those with --columns, in their order" };
     let shown = |list: &str| if list.len() <= MAX_SHOWN_BYTES { format!(" {list}") } else { String::new() };
     let message = format!(
-        "the columns{} are not the columns{} that were first imported into {place}; name those with --columns, in \
-         their order, or pass --by-position to store these as they are",
+        "the columns{} are not the columns{} that were first imported into {place}; {remedy}, or pass \
+         --by-position to store them as they are",
         shown(&list),
         earlier.as_deref().map(shown).unwrap_or_default()
     );

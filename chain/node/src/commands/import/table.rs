@@ -129,9 +129,12 @@ impl<'a> Table<'a> {
         self.loaded.ids.is_some()
     }
 
-    /// The name of each component, if there are several and the file has them in columns of their own.
+    /// The name of each component, if there are several and the file has them in columns of their own. The columns into
+    /// which `export` spreads a vector have only positions.
     pub(super) fn column_names(&self) -> Option<&[String]> {
-        Some(&self.loaded.columns[..]).filter(|names| names.len() > 1)
+        let names = &self.loaded.columns[..];
+        let is_spread = names.iter().enumerate().all(|(at, name)| *name == format!("vector_{at}"));
+        (names.len() > 1 && !is_spread).then_some(names)
     }
 
     pub(super) const fn has_documents(&self) -> bool {
