@@ -38,7 +38,7 @@ async fn bytes_that_would_come_back_as_their_spelling_are_not_copied() {
         assert_eq!(client.query(&format!("COPY kv TO STDOUT {options}")).await, "H E(22021) Z(I)");
     }
     let as_bytes = client.query("COPY (SELECT value::bytea FROM kv) TO STDOUT CSV").await;
-    assert_eq!(as_bytes, r"H d(\xff0001\n) c C(COPY 1) Z(I)");
+    assert_eq!(as_bytes, r"H d(\\xff0001\n) c C(COPY 1) Z(I)");
 }
 
 #[tokio::test]
