@@ -1,3 +1,5 @@
+//! What an inventory finds in folders that were replaced, exchanged or left by a crash.
+
 use tempfile::TempDir;
 
 use super::*;

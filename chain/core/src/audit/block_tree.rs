@@ -11,12 +11,13 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::model::block::leaves;
 use crate::model::block_check::BlockFault;
+use crate::model::changeset::Changeset;
+use crate::model::operation::{IMPORT_KEY_PREFIX, IMPORT_VALUE_PREFIX};
 use crate::primitives::hash::Hash;
 use crate::primitives::identity::Identity;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::primitives::merkle::leaf_hash;
 use crate::query::proof::KeyProof;
-use crate::{Changeset, IMPORT_KEY_PREFIX, IMPORT_VALUE_PREFIX};
 
 /// The RFC 6962 tree over the block hashes of one chain. Always pass it the same chain.
 ///

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::ChainId;
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::Decode;
+use crate::primitives::ids::ChainId;
 use crate::storage::error::StoreError;
 use crate::storage::index::DiskIndex;
 use crate::storage::log::LogReader;
