@@ -23,6 +23,8 @@ const ENTRY_BYTES: usize = 112;
 const STRING_BYTES: usize = 8;
 /// The capacity that a vector begins with. It then doubles.
 const FIRST_CAPACITY: usize = 4;
+/// A buffer of this size stays resident when its vector has outgrown it, since nothing else reuses it soon.
+const LARGE_BYTES: usize = 1 << 20;
 
 /// The name of a newtype that keeps only a compact form of its content, so what that took is free again afterwards.
 pub(super) const COMPACTED: &str = "$compacted";
@@ -181,13 +183,14 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Metered<'_, A> {
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         let Some(element) = self.inner.next_element_seed(self.budget.meter(seed))? else { return Ok(None) };
-        let growth = match self.count {
+        let added = match self.count {
             0 => FIRST_CAPACITY,
             count if count >= FIRST_CAPACITY && count.is_power_of_two() => count,
             _ => 0,
         };
         self.count += 1;
-        self.budget.charge(growth * size_of::<S::Value>()).map(|()| Some(element))
+        let growth = added * size_of::<S::Value>();
+        self.budget.charge(if growth < LARGE_BYTES { growth } else { 2 * growth }).map(|()| Some(element))
     }
 }
 
