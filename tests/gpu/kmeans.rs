@@ -179,8 +179,8 @@ fn the_local_method_takes_its_full_round_and_its_labels_there() {
     let Some(gpu) = shared() else { return };
     // Rows with a few values each have near centroids in many directions, which only a full round finds.
     let values =
-        Vec::from_iter(floats(4_000 * DIM, 1).into_iter().map(|x| if x.abs() > 0.95 { x } else { 0.0 }));
-    let mut options = KMeansFitOptions::new(1_000);
+        Vec::from_iter(floats(6_000 * DIM, 1).into_iter().map(|x| if x.abs() > 0.9 { x } else { 0.0 }));
+    let mut options = KMeansFitOptions::new(1_500);
     options.max_iterations = 6;
     let train = |kernels: &Kernels| {
         kernels.kmeans_local(view(&values, DIM).into(), &options, Default::default()).unwrap()

@@ -160,10 +160,15 @@ fn a_fork_in_one_shard_is_named() {
     write_and_stop(&mut cluster, "acknowledged");
     let first_side = cluster.nodes[1].dir.with_extension("side");
     copy(&dirs[1], &first_side);
-    (0..2).for_each(|node| put_back(&copies[node], &dirs[node]));
+    // Without its record, a node takes any folder for the right one.
+    let insist_on = |image, dir: &std::path::PathBuf| {
+        put_back(image, dir);
+        std::fs::remove_file(dir.join("../../inventory/shard-1")).unwrap();
+    };
+    (0..2).for_each(|node| insist_on(&copies[node], &dirs[node]));
     start(&mut cluster);
     write_and_stop(&mut cluster, "another");
-    put_back(&first_side, &dirs[1]);
+    insist_on(&first_side, &dirs[1]);
     start(&mut cluster);
 
     (0..2).for_each(|node| await_critical(&cluster, node, "members_forked", "shard 1"));

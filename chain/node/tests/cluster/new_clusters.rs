@@ -86,7 +86,7 @@ fn no_write_is_acknowledged_with_the_receipt_of_another_after_a_restore() {
         let attempts = [(); 2].map(|()| ask(&node.http, "DELETE", "/v1/kv/d", &headers, ""));
         assert!(attempts[0].contains("hash") && attempts[1] == attempts[0], "{attempts:?}");
         assert_eq!(["a", "b", "c"].map(|key| value(&after, key).is_some()), [false, true, false]);
-        assert_eq!(after.wait(after.client().versions()).unwrap().cluster_version, 9);
+        assert_eq!(after.wait(after.client().versions()).unwrap().cluster_version, 10);
     }
 }
 
@@ -148,5 +148,5 @@ fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
     let status = String::from_utf8(status.unwrap().stdout).unwrap();
     assert!(status.contains("\ncluster version 10\n"), "{status}");
     let members = second.wait(second.client().versions()).unwrap().members;
-    assert_eq!(members.iter().map(|member| member.version).collect::<Vec<_>>(), [Some(9); 2]);
+    assert_eq!(members.iter().map(|member| member.version).collect::<Vec<_>>(), [Some(10); 2]);
 }

@@ -219,11 +219,11 @@ fn an_import_is_compared_with_the_recorded_columns() {
         fs::write(fixture.path().join("reversed.csv"), "h,g,f,e,d,c,b,a\n1,2,3,4,5,6,7,8\n").unwrap();
         for dir in ["chain", "pruned"] {
             let stderr = fixture.stderr_of(&["import", "reversed.csv", "--data-dir", dir]);
-            assert!(stderr.contains(&format!("again with --columns {RECORDED}")), "{stderr}");
+            assert!(stderr.contains("in the order of the first import"), "{stderr}");
 
             let stderr =
                 fixture.stderr_of(&["import", "reversed.csv", "--data-dir", dir, "--columns", RECORDED]);
-            assert!(!stderr.contains("again with --columns"), "{stderr}");
+            assert!(!stderr.contains("in the order of the first import"), "{stderr}");
         }
     }
 }
