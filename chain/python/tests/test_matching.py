@@ -162,9 +162,9 @@ def test_read_takes_the_options_of_the_command_line(tmp_path):
     assert (rows.tolist(), numbers.tolist()) == ([[-1, -1], [1, 1]], [0, 2])
 
 
-def test_a_ledger_warns_of_a_column_that_it_cannot_store():
+def test_a_ledger_refuses_a_column_that_it_cannot_store():
     with tc.Ledger(None, dim=2) as ledger:
-        with pytest.warns(UserWarning, match="column `rate`"):
+        with pytest.raises(ValueError, match="column `rate`"):
             ledger.put_vectors(["a", "b"], pd.DataFrame({"rate": [0.05, 3.5], "volume": [2e6, 2.1e6]}))
         ledger.put_vector("c", [[1, 2]])
         assert ledger.get_vector("c").tolist() == [1, 2]

@@ -161,9 +161,9 @@ fn a_fork_in_one_shard_is_named() {
     let first_side = cluster.nodes[1].dir.with_extension("side");
     copy(&dirs[1], &first_side);
     // Without its record, a node takes any folder for the right one.
-    let insist_on = |image, dir: &std::path::PathBuf| {
+    let insist_on = |image, dir: &PathBuf| {
         put_back(image, dir);
-        std::fs::remove_file(dir.join("../../inventory/shard-1")).unwrap();
+        fs::remove_file(dir.join("../../inventory/shard-1")).unwrap();
     };
     (0..2).for_each(|node| insist_on(&copies[node], &dirs[node]));
     start(&mut cluster);
