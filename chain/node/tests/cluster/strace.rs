@@ -1,7 +1,11 @@
 //! Uses `strace` to make a node's system calls fail, run slowly or hang.
 
+use std::fs;
 use std::path::PathBuf;
+use std::process::{Child, Command};
 use std::time::Duration;
+
+use crate::process::await_that;
 
 pub fn can_trace() -> bool {
     tensor_tests::faults::can_trace(&["-D"], "no disk fault was injected into a node")
@@ -41,6 +45,23 @@ pub fn injecting(fault: Fault, calls: &str, nth: u32, files: &[PathBuf]) -> Vec<
 pub fn delaying(delay: Duration, calls: &str, nth: usize) -> Vec<String> {
     let effect = format!("delay_enter={}:when={nth}+", delay.as_micros());
     strace(calls, &effect).into_iter().chain([FILTER.to_owned()]).collect()
+}
+
+/// Has a running process killed when one of its threads makes the `nth` of some calls from now on. Returns the tracer,
+/// which ends with the process, or `None` if it may not attach.
+pub fn kill_at(process: u32, calls: &str, nth: u32) -> Option<Child> {
+    let inject = format!("inject={calls}:signal=SIGKILL:when={nth}");
+    let args = ["-f", "-qq", "-o", "/dev/null", "-e", &inject, "-p", &process.to_string()];
+    let mut tracer = Command::new("strace").args(args).spawn().unwrap();
+
+    let is_traced = |thread: PathBuf| {
+        !fs::read_to_string(thread.join("status")).is_ok_and(|status| status.contains("TracerPid:\t0\n"))
+    };
+    let threads = || fs::read_dir(format!("/proc/{process}/task")).unwrap().flatten();
+    await_that("strace has attached or ended", || {
+        tracer.try_wait().unwrap().is_some() || threads().all(|thread| is_traced(thread.path()))
+    });
+    tracer.try_wait().unwrap().is_none_or(|status| status.success()).then_some(tracer)
 }
 
 /// With it no other calls are slowed down.

@@ -22,6 +22,7 @@ use tensor_tests::ports::reserve_address;
 use crate::disk::files_below;
 use crate::http::send;
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
+use crate::strace;
 
 const KEYS: u64 = 4;
 const FETCHED: &str = "has the whole history";
@@ -281,22 +282,32 @@ fn a_node_that_is_killed_at_any_step_of_installing_a_base_or_of_pruning_goes_on(
     let mut cluster = Cluster::of(1, setup());
     let (follower, mut tip, mut killed) = (cluster.join(), 0, 0);
     let steps = iterations("BASE_KILLS", 4);
-    for nth in (0..steps).map(|step| 1 + step * 24 / steps) {
+    for nth in (0..steps).map(|step| 1 + step * 12 / steps) {
         cluster.terminate(follower);
         write(&cluster, tip + 1..=tip + 24);
         tip += 24;
         let horizon = tip - 16;
         cluster.run(&["prune", "--before", &horizon.to_string()]);
         await_horizon(&cluster, horizon);
-        let inject = format!("inject=fsync,rename,renameat,linkat,unlink:signal=SIGKILL:when={nth}");
-        // With -D the node is our child, so that a kill reaches it and not only strace.
-        let through = ["strace", "-D", "-f", "-qq", "-o", "/dev/null", "-e", &inject].map(str::to_owned);
-        if cluster.try_start(follower, &through).is_ok() {
-            let is_done = |cluster: &Cluster| cluster.nodes[follower].said().contains(FETCHED);
-            await_that("the follower is killed or done", || cluster.has_ended(follower) || is_done(&cluster));
-            killed += usize::from(!is_done(&cluster));
-            cluster.kill(follower);
-        }
+
+        // The leader waits, so that the calls of the start do not count.
+        cluster.signal(0, "STOP");
+        cluster.start(follower);
+        let calls = "fsync,rename,renameat,linkat,unlink";
+        let tracer = strace::kill_at(cluster.nodes[follower].pid(), calls, nth);
+        cluster.signal(0, "CONT");
+        let Some(mut tracer) = tracer else {
+            return tensor_tests::tell(
+                "SKIPPED: strace may not attach, so no node was killed while it changed its base",
+            );
+        };
+
+        let is_done = |cluster: &Cluster| cluster.nodes[follower].said().contains(FETCHED);
+        await_that("the follower is killed or done", || cluster.has_ended(follower) || is_done(&cluster));
+        killed += usize::from(!is_done(&cluster));
+        cluster.kill(follower);
+        tracer.wait().unwrap();
+
         cluster.start(follower);
         await_horizon(&cluster, horizon);
         assert_history(&cluster.endpoint(follower), horizon..=tip);
