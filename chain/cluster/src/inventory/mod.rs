@@ -14,7 +14,7 @@ use std::{fmt, fs};
 
 use tensor_chain::ChainId;
 use tensor_chain::atomic_io::{atomic_write, settle_data_dir, sync_dir};
-use tensor_chain::replicated::two_phase::ShardId;
+use tensor_chain::replicated::two_phase::{MAX_SHARDS, ShardId};
 
 use self::label::Label;
 
@@ -132,6 +132,22 @@ impl Inventory {
     #[must_use]
     pub fn path(&self, item: Item) -> PathBuf {
         self.dir.join(item.name())
+    }
+
+    /// The shards whose replicas are recorded.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn replicas(&self) -> io::Result<Vec<ShardId>> {
+        let entries = match fs::read_dir(&self.dir) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?.collect::<io::Result<Vec<_>>>()?,
+        };
+        let shard_of = |entry: &fs::DirEntry| match Item::named(entry.file_name().to_str()?)? {
+            Item::Replica(shard) => (1..MAX_SHARDS).contains(&shard).then_some(shard),
+            Item::CrdtStore => None,
+        };
+        Ok(entries.iter().filter_map(shard_of).collect())
     }
 
     /// Compares the folder of an item with its record. `has_data` says whether the item's own files are there.

@@ -3,6 +3,7 @@
 //! A replica that is missing, or earlier than the one in the node's [inventory](tensor_cluster::inventory), has lost
 //! log entries and its vote. So it must neither found its group again nor pass for a new member.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -34,8 +35,9 @@ pub fn shards_in(data: &Path) -> io::Result<Vec<ShardId>> {
 /// # Errors
 /// The directory cannot be read.
 pub fn unexpected_folders(data: &Path, cluster: ChainId) -> io::Result<Vec<(ShardId, Finding)>> {
+    let recorded = Inventory::of(data).replicas()?;
     let mut unexpected = Vec::new();
-    for shard in 1..MAX_SHARDS {
+    for shard in shards_in(data)?.into_iter().chain(recorded).collect::<BTreeSet<_>>() {
         match examine(data, cluster, shard)? {
             Finding::Expected => {}
             finding => unexpected.push((shard, finding)),
