@@ -101,7 +101,12 @@ impl Replica {
     pub async fn members(&self) -> Result<Vec<Member>, AdminError> {
         let members =
             self.raft().with_raft_state(|state| members_of(state.membership_state.effective().membership()));
-        members.await.map_err(|_| AdminError::Stopped)
+        // A request that is queued just as Raft's task ends may be neither answered nor dropped.
+        tokio::select! {
+            biased;
+            members = members => members.map_err(|_| AdminError::Stopped),
+            () = self.stopped() => Err(AdminError::Stopped),
+        }
     }
 
     /// Whether this node's log names any other member.
