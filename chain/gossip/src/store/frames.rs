@@ -102,6 +102,12 @@ fn read_header(file: &[u8]) -> Result<u64, StoreError> {
     };
     let mut fields = Reader::new(fields);
     match (fields.u32(), fields.u64(), fields.u32()) {
+        // A later version would have another checksum than ours.
+        (Ok(found), Ok(base), Ok(checksum))
+            if found > VERSION && header(base).ends_with(&checksum.to_le_bytes()) =>
+        {
+            Err(StoreError::damaged(MAGIC.len(), "the version fails the header's checksum"))
+        }
         (Ok(found), ..) if found > VERSION => Err(StoreError::Version { found, supported: VERSION }),
         (Ok(VERSION), Ok(base), Ok(checksum)) if checksum == crc32c(&file[..HEADER_BYTES - 4]) => Ok(base),
         _ => Err(StoreError::damaged(0, "the header is incomplete or fails its checksum")),

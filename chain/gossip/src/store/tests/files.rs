@@ -80,7 +80,19 @@ fn a_file_of_version_1_opens() {
 fn a_later_version_is_refused() {
     let (mut file, _) = two_commits();
     file[8] = 2;
+    let checksum = crc32c::crc32c(&file[..20]);
+    file[20..24].copy_from_slice(&checksum.to_le_bytes());
     assert_matches!(State::load(&file), Err(StoreError::Version { found: 2, supported: 1 }));
+}
+
+#[test]
+fn no_flipped_bit_of_the_header_is_taken_for_a_later_version() {
+    let (file, _) = two_commits();
+    for bit in 0..24 * 8 {
+        let mut flipped = file.clone();
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        assert_matches!(State::load(&flipped), Err(StoreError::Damaged { .. }), "bit {bit}");
+    }
 }
 
 #[test]
