@@ -3,6 +3,7 @@
 //! Each archive in `tests/fixtures` has a README and an `expected.json`. Never regenerate them: a new format gets a
 //! fixture of its own.
 
+mod archive;
 mod cluster;
 mod ledger;
 mod stored;
@@ -25,11 +26,9 @@ impl Fixture {
     }
 
     fn unpack_of(release: &str, name: &str) -> Self {
-        let archive = format!("{}/../../tests/fixtures/{name}-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../../tests/fixtures/{name}-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
         let dir = tempfile::tempdir().unwrap();
-        let mut tar = Command::new("tar");
-        tar.args(["-xzf", &archive, "--strip-components=1", "--no-same-owner"]).current_dir(dir.path());
-        assert!(tar.status().unwrap().success(), "cannot unpack {archive}");
+        archive::unpack(&path, dir.path()).unwrap_or_else(|error| panic!("cannot unpack {path}: {error}"));
         let expected = serde_json::from_slice(&std::fs::read(dir.path().join("expected.json")).unwrap());
         Self { dir, expected: expected.unwrap() }
     }
