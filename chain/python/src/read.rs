@@ -138,8 +138,9 @@ pub(crate) fn as_arguments(message: &str) -> String {
     })
 }
 
-/// The files of a folder or a pattern, in the order of their rows.
+/// The files of a folder or a pattern in the order of their rows, and the warnings.
 #[pyfunction]
-pub(crate) fn files_of(path: PathBuf) -> Vec<PathBuf> {
-    tensor_datasets::files::files_of(&path)
+pub(crate) fn files_of(path: PathBuf) -> Result<(Vec<PathBuf>, Vec<String>)> {
+    let files = tensor_datasets::files::files_of(&path).map_err(unreadable)?;
+    Ok((files.paths, files.warnings.iter().map(|text| as_arguments(text)).collect()))
 }

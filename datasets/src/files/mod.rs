@@ -40,7 +40,7 @@ use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
 pub use input::compression::{Compression, Compressor};
-pub use input::parts::{PartOrder, files_of};
+pub use input::parts::{Files, PartOrder, files_of};
 pub use origin::Origin;
 #[doc(hidden)]
 pub use reading::{Extent, Reading};

@@ -167,7 +167,7 @@ impl Source {
 
     /// Copies this scale's part of the shards.
     fn copy_shards(&self, target: &Path) -> io::Result<Sha256> {
-        let mut shards = files::files_of(&self.data);
+        let mut shards = files::files_of(&self.data).map_err(io::Error::other)?.paths;
         shards.retain(|shard| shard.is_file());
         self.require("shards", shards.len(), 1)?;
         shards.truncate(self.scale.of(shards.len()));

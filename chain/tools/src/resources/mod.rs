@@ -93,9 +93,9 @@ fn scratch_in_memory_warning(scratch: &Path) -> String {
     )
 }
 
-/// An estimate of the text in a file, a folder or a pattern.
+/// An estimate of the text in a file, a folder or a pattern. Reading it will report an error.
 pub(crate) fn text_bytes_of(path: &Path) -> u64 {
-    files_of(path).iter().map(|file| text_bytes(file)).sum()
+    files_of(path).unwrap_or_default().paths.iter().map(|file| text_bytes(file)).sum()
 }
 
 /// An estimate from the size of the file. Reading it will report an error.

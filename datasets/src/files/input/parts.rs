@@ -35,18 +35,27 @@ pub enum PartOrder {
     Alphabetical,
 }
 
-/// The files that a path names, in natural order: the path itself, unless it is a folder, or a
-/// pattern such as `part-*.csv`.
-#[must_use]
-pub fn files_of(path: &Path) -> Vec<PathBuf> {
-    list_parts(path, &Dialect::default(), &mut Vec::new()).unwrap_or_else(|_| vec![path.to_owned()])
+/// The files that a path names.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Files {
+    /// In the order of their rows.
+    pub paths: Vec<PathBuf>,
+    /// What the user should be told, such as files of a folder that are left out.
+    pub warnings: Vec<String>,
 }
 
-/// The files of a table in order, or the one file that the path names.
-fn list_parts(path: &Path, dialect: &Dialect, warnings: &mut Vec<String>) -> Result<Vec<PathBuf>, LoadError> {
-    let listing =
-        list(path, dialect, warnings).map_err(|fault| LoadError { path: path.to_owned(), fault })?;
-    Ok(listing.map_or_else(|| vec![path.to_owned()], |listing| listing.parts))
+/// The files that [`load`](crate::files::load) reads for a path, in natural order: the path itself, unless it is a
+/// folder, or a pattern such as `part-*.csv`.
+///
+/// # Errors
+/// A pattern that matches nothing, and a folder that cannot be listed or read as one table.
+pub fn files_of(path: &Path) -> Result<Files, LoadError> {
+    let mut warnings = Vec::new();
+    let listing = list(path, &Dialect::default(), &mut warnings)
+        .map_err(|fault| LoadError { path: path.to_owned(), fault })?;
+    let paths = listing.map_or_else(|| vec![path.to_owned()], |listing| listing.parts);
+    Ok(Files { paths, warnings })
 }
 
 /// The files of a table that is split.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -34,7 +35,7 @@ def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
 
     partitions: list[Partition] = []
     start = 0
-    for file in (file for path in paths for file in _native.files_of(os.path.expanduser(path))):
+    for file in _files(paths):
         if os.path.getsize(file) == 0:
             continue
         try:
@@ -54,6 +55,14 @@ def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
     if not partitions:
         raise ValueError(f"rows: found no Parquet file with rows in {', '.join(paths)}")
     return partitions
+
+
+def _files(paths: list[str]) -> Iterator[Path]:
+    for path in paths:
+        files, notes = _native.files_of(os.path.expanduser(path))
+        for note in notes:
+            _inputs.warn(f"{path}: {note}")
+        yield from files
 
 
 def _vector_column(file: os.PathLike[str], schema: Any, wanted: str | None) -> str:

@@ -266,6 +266,7 @@ fn resolve(path: &Path) -> io::Result<PathBuf> {
 /// Whether `target` is a file of the input under any name, or lies in an input directory.
 fn is_part_of(target: &Path, input: &Path) -> bool {
     let around: Vec<_> = target.ancestors().filter_map(identity).collect();
-    let parts = files_of(input);
+    // An input that cannot be listed is refused when it is read, before any output is renamed.
+    let parts = files_of(input).unwrap_or_default().paths;
     parts.iter().map(PathBuf::as_path).chain([input]).filter_map(identity).any(|part| around.contains(&part))
 }

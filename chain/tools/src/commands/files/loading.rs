@@ -452,6 +452,7 @@ fn second_dialect(mut dialect: Dialect, path: &Path, own: &SecondArgs) -> Dialec
 
 /// The extension of a file or of its first part, in lower case and without that of a compression.
 fn extension(path: &Path) -> String {
-    let name = files_of(path).first().map_or(path, |part| part).to_string_lossy().to_ascii_lowercase();
+    let parts = files_of(path).unwrap_or_default().paths;
+    let name = parts.first().map_or(path, |part| part).to_string_lossy().to_ascii_lowercase();
     name.rsplit('.').find(|part| !matches!(*part, "gz" | "zst" | "zstd")).unwrap_or_default().to_owned()
 }

@@ -89,7 +89,9 @@ impl SearchArgs {
 
 /// Whether the path names neither stdin nor any file, even as a pattern.
 fn is_missing(path: &Path) -> bool {
-    path != Path::new("-") && files_of(path).iter().all(|file| matches!(file.try_exists(), Ok(false)))
+    let is_absent = |file: &Path| matches!(file.try_exists(), Ok(false));
+    let parts = files_of(path).unwrap_or_default().paths;
+    path != Path::new("-") && is_absent(path) && parts.iter().all(|part| is_absent(part))
 }
 
 pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
