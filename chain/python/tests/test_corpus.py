@@ -211,7 +211,3 @@ def test_the_examples_of_the_guide_find_the_copies_and_a_question_inside_a_long_
         "1.jsonl.gz": as_lines([{"body": documents[3]}]),
     }
     assert len(tc.match(documents, [question], shingles=8, threshold=0.02).left) == 0
-
-
-def test_operators_do_not_count_as_the_guide_says() -> None:
-    assert tc.dedupe(["What is 12 + 7?", "What is 12 * 7?", "a < b", "a > b"], 1, shingles=5).removed.tolist() == [1, 3]

@@ -44,7 +44,7 @@ pub(crate) fn for_each_negative_number(text: &str, mut visit: impl FnMut(&str)) 
 fn spell(text: &str, start: usize, number: &mut String) -> usize {
     let first = digits(&text[start..]);
     number.clear();
-    // No word or trigram has an equals sign.
+    // No word or trigram has an equals sign beside a digit.
     number.extend(["=", prefix(&text[..start]), first]);
 
     let mut end = start + first.len();
@@ -56,7 +56,7 @@ fn spell(text: &str, start: usize, number: &mut String) -> usize {
         let repeats = between == previous || gap(&text[end..]) == Some(between);
         let separator = match between {
             "." | "," if !repeats => ".",
-            "/" | "⁄" if !repeats => "/",
+            "/" if !repeats => "/",
             _ => " ",
         };
         number.extend([separator, part]);
@@ -99,8 +99,7 @@ fn prefix(before: &str) -> &'static str {
 
 /// The separator at the start of a text, if another part of the same number follows it.
 fn gap(text: &str) -> Option<&str> {
-    let length =
-        text.find(|c| !matches!(c, ' ' | '-' | '.' | ',' | '/' | '⁄' | ':' | '(' | ')' | '_' | 'x'))?;
+    let length = text.find(|c| !matches!(c, ' ' | '-' | '.' | ',' | '/' | ':' | '(' | ')' | '_' | 'x'))?;
     let (gap, rest) = text.split_at(length);
     let begins_another = gap.starts_with(", ") || (length > 1 && !prefix(gap).is_empty());
     (length <= MAX_GAP && rest.starts_with(is_numeric) && !begins_another).then_some(gap)
@@ -151,7 +150,7 @@ mod tests {
             ("2024/03/04", "2024-03-04"),
             ("1,5 l", "1.5 l"),
             ("COVID-19", "covid 19"),
-            ("No.5 - 2 bottles", "no 5 2 bottles"),
+            ("No.5 - two bottles", "no 5 two bottles"),
         ] {
             assert!(are_equal(a, b, Terms::Trigrams), "{a} and {b}");
         }

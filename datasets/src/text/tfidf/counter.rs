@@ -8,7 +8,7 @@ use super::rounds::TASK_BYTES;
 use super::vocabulary::{Term, Trigram, Vocabulary};
 use super::{TermOptions, Terms};
 use crate::text::numbers::for_each_number;
-use crate::text::words::{fold, fold_into, for_each_item, for_each_word};
+use crate::text::words::{fold, fold_into, for_each_item, for_each_word, is_number_punctuation};
 
 /// All that decides which columns a text has.
 #[derive(Debug)]
@@ -71,6 +71,7 @@ impl<'a> Counter<'a> {
         fold_into(&cell, &mut self.folded);
         for_each_word(&self.folded, |word| match options.terms {
             _ if stop_words.contains(word) => {}
+            _ if !options.whole_numbers && is_number_punctuation(word) => {}
             Terms::Words => found.push(columns.of_text(word)),
             _ => columns.of_trigrams(word, found),
         });

@@ -29,7 +29,8 @@ use crate::text::words::without_accents;
 /// What a term takes while it is spelled out: a place in two lists, and a small allocation.
 const SPELLED_TERM_BYTES: u64 = 64;
 
-/// What is counted in a text. A word is a run of letters and digits with their marks, case-folded and normalised.
+/// What is counted in a text. A word is a run of letters and digits with their marks, case-folded and normalised, or a
+/// symbol such as `<`, `€` or an emoji.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Terms {

@@ -58,7 +58,8 @@ impl Trigram {
     }
 }
 
-/// Six bits that tell the ASCII characters of folded words apart, since all of those have bit 5 set.
+/// Six bits that tell the ASCII characters of folded words apart. All have bit 5 set but `^`, which takes the code
+/// of `~`.
 const fn ascii_code(byte: u8) -> usize {
     (byte & 0x1f | byte >> 1 & 0x20) as usize
 }

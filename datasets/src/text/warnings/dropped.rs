@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use foldhash::HashSet;
 use tensor_kernels::Threads;
 
-use super::symbols::symbols;
 use super::{TASK_TEXTS, quoted};
 use crate::text::numbers::have_other_numbers;
 use crate::text::words::{fold, for_each_word};
@@ -19,8 +18,6 @@ const SEPARATOR: &str = " | ";
 enum Difference {
     /// `1.5 mg` and `5.1 mg` in a long name.
     Numbers,
-    /// `age <18` and `age >18`.
-    Symbols,
     /// From Oslo to Rome, and from Rome to Oslo.
     Columns,
 }
@@ -36,8 +33,6 @@ impl Difference {
         let b_text = b.join(SEPARATOR);
         if have_other_numbers(&a_text, &b_text) {
             Some(Self::Numbers)
-        } else if symbols(a) != symbols(b) {
-            Some(Self::Symbols)
         } else if has_moved_word(a, b) {
             Some(Self::Columns)
         } else {
@@ -48,7 +43,6 @@ impl Difference {
     const fn description(self) -> &'static str {
         match self {
             Self::Numbers => "other numbers",
-            Self::Symbols => "other signs or symbols",
             Self::Columns => "their words in other columns",
         }
     }

@@ -4,7 +4,6 @@ mod dropped;
 mod long_column;
 mod punctuation;
 mod shared_passage;
-mod symbols;
 
 pub use dropped::of_dropped_rows;
 pub use long_column::of_long_column;

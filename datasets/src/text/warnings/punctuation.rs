@@ -9,7 +9,7 @@ use tensor_kernels::Threads;
 use super::{TASK_TEXTS, quoted};
 use crate::memory::fits_in_memory;
 use crate::text::numbers::{for_each_number, have_other_numbers};
-use crate::text::words::{fold, for_each_word};
+use crate::text::words::{fold, for_each_word, is_number_punctuation};
 use crate::workers::Workers;
 
 /// Longer texts are not examined, since one number hardly changes their scores.
@@ -89,7 +89,11 @@ fn has_separated_digits(text: &str) -> bool {
 
 fn hash_of_words(text: &str) -> u64 {
     let mut hasher = FixedState::default().build_hasher();
-    for_each_word(&fold(text), |word| word.hash(&mut hasher));
+    for_each_word(&fold(text), |word| {
+        if !is_number_punctuation(word) {
+            word.hash(&mut hasher);
+        }
+    });
     hasher.finish()
 }
 

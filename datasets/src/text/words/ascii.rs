@@ -1,8 +1,9 @@
 //! Finds plain ASCII words with bit masks, 64 bytes at a time, and says where the full rules must take over.
 
-use std::ops::Range;
-
 use wide::u8x16;
+
+use super::splitting::WordVisitor;
+use super::symbols::symbol_at;
 
 const LANES: usize = 16;
 /// A mask has one bit for each byte of a window.
@@ -22,32 +23,53 @@ pub(super) fn ascii_prefix_len(bytes: &[u8]) -> usize {
     chunks.len() * LANES + tail.iter().take_while(|byte| byte.is_ascii()).count()
 }
 
-/// Visits the words from `at` on, while they are mere runs of ASCII letters and digits. Returns where it stopped.
-/// Neither that position nor `at` lies within a word.
+/// Visits the words from `at` on, while they are ASCII symbols or mere runs of ASCII letters and digits. Returns where
+/// it stopped. Neither that position nor `at` lies within such a run.
 #[inline]
-pub(super) fn scan_plain_words(text: &[u8], mut at: usize, mut visit: impl FnMut(Range<usize>)) -> usize {
+pub(super) fn scan_plain_words(text: &str, mut at: usize, visitor: &mut impl WordVisitor) -> usize {
     while at < text.len() {
-        let masks = Masks::of(&text[at..]);
+        let masks = Masks::of(&text.as_bytes()[at..]);
         let inside = masks.letters | masks.digits;
         let obstacles = masks.obstacles();
         let before_obstacles = obstacles.wrapping_sub(1) & !obstacles;
 
         let mut starts = inside & !(inside << 1);
         let mut ends = !inside & (inside << 1) & before_obstacles;
+        let mut symbols = masks.symbols;
         while ends != 0 {
-            visit(at + starts.trailing_zeros() as usize..at + ends.trailing_zeros() as usize);
+            let start = starts.trailing_zeros() as usize;
+            visit_symbols_before(start, &mut symbols, text, at, visitor);
+            visitor.ascii_word(text, at + start..at + ends.trailing_zeros() as usize);
             starts &= starts.wrapping_sub(1);
             ends &= ends - 1;
         }
 
         // A word that has not ended begins the next window, unless it fills this one.
         let done = (starts | obstacles).trailing_zeros() as usize;
+        visit_symbols_before(done, &mut symbols, text, at, visitor);
         at += done;
         if obstacles != 0 || done == 0 {
             return at;
         }
     }
     text.len()
+}
+
+/// Takes the bits below `end` from the `symbols` of the window at the offset `window`, and visits their words.
+#[inline]
+fn visit_symbols_before(
+    end: usize,
+    symbols: &mut u64,
+    text: &str,
+    window: usize,
+    visitor: &mut impl WordVisitor,
+) {
+    while (symbols.trailing_zeros() as usize) < end {
+        if let Some(word) = symbol_at(text, window + symbols.trailing_zeros() as usize) {
+            visitor.word(word);
+        }
+        *symbols &= *symbols - 1;
+    }
 }
 
 /// The classes of a window's bytes. The lowest bit stands for the first byte.
@@ -58,6 +80,8 @@ struct Masks {
     dots: u64,
     /// `+` and `#`.
     signs: u64,
+    /// All bytes that may be a symbol.
+    symbols: u64,
     non_ascii: u64,
 }
 
@@ -83,6 +107,9 @@ impl Masks {
             masks.digits |= bits(within(bytes, b'0', b'9'));
             masks.dots |= bits(equal(b'.'));
             masks.signs |= bits(equal(b'+') | equal(b'#'));
+            let operators = within(bytes, b'*', b'+') | within(bytes, b'<', b'>') | equal(b'-') | equal(b'/');
+            masks.symbols |=
+                bits(operators | within(bytes, b'$', b'%') | equal(b'!') | equal(b'(') | equal(b'^'));
             masks.non_ascii |= bits(bytes.simd_gt(u8x16::splat(0x7F)));
         }
         masks

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use caseless::Caseless;
 use unicode_normalization::char::{canonical_combining_class, is_combining_mark};
 use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfc_quick};
+use unicode_properties::{GeneralCategory, UnicodeGeneralCategory};
 
 /// The first three planes hold all characters in common use.
 const CACHED: usize = 0x3_0000;
@@ -21,6 +22,8 @@ const MARK: u32 = 1 << 24;
 const UNSPACED: u32 = 1 << 25;
 const BOUNDARY: u32 = 1 << 26;
 const INERT: u32 = 1 << 27;
+const SYMBOL: u32 = 1 << 28;
+const CURRENCY: u32 = 1 << 29;
 
 /// What folding and splitting need to know of a character.
 #[derive(Clone, Copy)]
@@ -44,7 +47,7 @@ impl Properties {
         };
 
         // Marks are reordered both before and after case folding, and composed at the end.
-        let decomposed = || visible(c).into_iter().nfkd();
+        let decomposed = || visible(c).nfkd();
         let uncomposed = || decomposed().default_case_fold().nfkd();
         let is_starter = |c| canonical_combining_class(c) == 0;
         let stays_apart = |c| is_nfc_quick(once(c)) == IsNormalized::Yes;
@@ -58,6 +61,8 @@ impl Properties {
             (UNSPACED, is_unspaced(c)),
             (BOUNDARY, is_boundary),
             (INERT, uncomposed().eq([c]) && stays_apart(c)),
+            (SYMBOL, is_symbol(c)),
+            (CURRENCY, c.general_category() == GeneralCategory::CurrencySymbol),
         ] {
             if applies {
                 bits |= flag;
@@ -103,6 +108,15 @@ impl Properties {
         self.0 & UNSPACED != 0
     }
 
+    /// Whether the character is a word by itself.
+    pub(super) const fn is_symbol(self) -> bool {
+        self.0 & SYMBOL != 0
+    }
+
+    pub(super) const fn is_currency(self) -> bool {
+        self.0 & CURRENCY != 0
+    }
+
     pub(super) const fn continues_word(self) -> bool {
         self.0 & (ALPHABETIC | NUMERIC | MARK) != 0
     }
@@ -122,19 +136,44 @@ pub(crate) fn is_alphanumeric(c: char) -> bool {
 
 /// The characters case-folded and in Unicode's form NFKC. This is slow.
 pub(super) fn normalised(characters: impl Iterator<Item = char>) -> impl Iterator<Item = char> {
-    characters.filter_map(visible).nfkd().default_case_fold().nfkc()
+    characters.flat_map(visible).nfkd().default_case_fold().nfkc().map(|c| match c {
+        // These are parts of `½` and `⁻`.
+        '⁄' => '/',
+        '−' => '-',
+        other => other,
+    })
 }
 
 /// What is normalised in the place of a character.
-fn visible(c: char) -> Option<char> {
-    match c {
+fn visible(c: char) -> impl Iterator<Item = char> {
+    let (before, own, after) = match c {
         // The soft hyphen, joiners and variation selectors change only how a word is drawn.
-        '\u{ad}' | '\u{200c}' | '\u{200d}' | '\u{2060}' | '\u{fe00}'..='\u{fe0f}' => None,
-        '−' => Some('-'),
-        '！'..='～' => Some(c),
-        _ if c.is_ascii() || is_combining_mark(c) || c.is_alphanumeric() => Some(c),
-        // NFKC spells out symbols, which would attach the "TM" of ™ to a word.
-        _ => Some(' '),
+        '\u{ad}' | '\u{200c}' | '\u{200d}' | '\u{2060}' | '\u{fe00}'..='\u{fe0f}' => ("", None, ""),
+        '−' | '\u{2010}'..='\u{2013}' => ("-", None, ""),
+        '⁄' | '∕' => ("/", None, ""),
+        '≤' | '≦' | '⩽' => ("<=", None, ""),
+        '≥' | '≧' | '⩾' => (">=", None, ""),
+        '≠' => ("!=", None, ""),
+        '！'..='～' => ("", Some(c), ""),
+        _ if c.is_ascii() || is_combining_mark(c) || c.is_alphanumeric() => ("", Some(c), ""),
+        _ if !is_symbol(c) => (" ", None, ""),
+        // NFKC spells out some symbols, which would attach the "No" of № to a word.
+        _ if once(c).nfkd().any(char::is_alphanumeric) => (" ", Some(c), " "),
+        _ => ("", Some(c), ""),
+    };
+    before.chars().chain(own).chain(after.chars())
+}
+
+fn is_symbol(c: char) -> bool {
+    use GeneralCategory::{CurrencySymbol, MathSymbol, OtherSymbol};
+
+    match c {
+        '%' | '‰' | '^' => true,
+        // Separators, legal marks, the lines of drawn tables, and what stands for a lost character.
+        '|' | '¦' | '~' | '©' | '®' | '™' | '℠' | '\u{2500}'..='\u{257f}' | '\u{fffc}' | '\u{fffd}' => {
+            false
+        }
+        _ => !c.is_alphabetic() && matches!(c.general_category(), MathSymbol | CurrencySymbol | OtherSymbol),
     }
 }
 

@@ -7,6 +7,7 @@ mod items;
 #[cfg(test)]
 pub(crate) mod reference;
 mod splitting;
+mod symbols;
 #[cfg(test)]
 mod tests;
 
@@ -14,3 +15,4 @@ pub(crate) use character::{is_alphanumeric, is_numeric};
 pub(crate) use folding::{fold, fold_into, without_accents};
 pub(crate) use items::for_each_item;
 pub(crate) use splitting::{WordVisitor, for_each_word, split_unspaced, visit_words};
+pub(crate) use symbols::is_number_punctuation;

@@ -5,17 +5,25 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use unicode_normalization::char::is_combining_mark;
 
 use super::character::normalised;
+use super::symbols::symbol_at;
 
 pub(crate) fn fold(text: &str) -> String {
     String::from_iter(normalised(text.chars())).replace("i\u{307}", "i")
 }
 
-pub(crate) fn words(mut text: &str) -> Vec<String> {
+pub(crate) fn words(whole: &str) -> Vec<String> {
+    let mut text = whole;
     let mut words = Vec::new();
     let mut word = String::new();
-    while let Some(start) = text.find(char::is_alphanumeric) {
+    while let Some(first) = text.chars().next() {
+        if !first.is_alphanumeric() {
+            words.extend(symbol_at(whole, whole.len() - text.len()).map(str::to_owned));
+            text = &text[first.len_utf8()..];
+            continue;
+        }
+
         let part;
-        (part, text) = split_word(&text[start..]);
+        (part, text) = split_word(text);
         word.push_str(part);
         if !(is_letter(part) && has_next_initial(text)) {
             words.push(std::mem::take(&mut word));
@@ -50,6 +58,7 @@ pub(crate) fn tricky_texts() -> impl Iterator<Item = String> {
         "etaoinETAOIN09 \n_@[`{/:\0",
         "aZ1... +#",
         "0159---..$ ,/x(:−٣½⁄",
+        "ab12   **//--++==<>!$%^()|~€≤≠№★★⁻–",
         "iIİıeéÅßẞΣᾳǅй™Ｃ．＋ﬁⒶ<=. \u{ad}\u{200d}\u{fe0f}",
         "aiαᾳé<\u{ad}\u{301}\u{307}\u{316}\u{323}\u{334}\u{338}\u{344}\u{345}\u{5b0}",
         "東京𠀀𰀀\u{f900}かがｶﾞ\u{3099}。，😀a1+.",

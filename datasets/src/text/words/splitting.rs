@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::ascii::scan_plain_words;
 use super::character::{Properties, is_alphanumeric};
+use super::symbols::{may_be_symbol, symbol_at};
 
 /// Bit masks pay only if at least this many bytes of ASCII follow.
 const MIN_ASCII: usize = 4;
@@ -29,7 +30,7 @@ impl<F: FnMut(&str)> WordVisitor for F {
 /// Calls `visit` with each word of a [folded](super::fold) text.
 ///
 /// A word is a run of letters and digits with their combining marks, and any `+` or `#` after a final letter, as in
-/// `C++`. Single letters with dots between them are one word.
+/// `C++`. Single letters with dots between them are one word. A [symbol](symbol_at) is a word too.
 pub(crate) fn for_each_word(text: &str, mut visit: impl FnMut(&str)) {
     visit_words(text, &mut visit);
 }
@@ -40,14 +41,21 @@ pub(crate) fn visit_words(text: &str, visitor: &mut impl WordVisitor) {
     let mut initials = String::new();
     loop {
         if rest.as_bytes().first_chunk::<MIN_ASCII>().is_some_and(|next| next.is_ascii()) {
-            let at = text.len() - rest.len();
-            let stop = scan_plain_words(text.as_bytes(), at, |range| visitor.ascii_word(text, range));
-            rest = &text[stop..];
+            rest = &text[scan_plain_words(text, text.len() - rest.len(), visitor)..];
         }
 
-        let Some(start) = rest.find(is_alphanumeric) else { return };
+        rest = rest.trim_start_matches(|c| !is_alphanumeric(c) && !may_be_symbol(c));
+        let Some(first) = rest.chars().next() else { return };
+        if !is_alphanumeric(first) {
+            if let Some(word) = symbol_at(text, text.len() - rest.len()) {
+                visitor.word(word);
+            }
+            rest = &rest[first.len_utf8()..];
+            continue;
+        }
+
         let mut word;
-        (word, rest) = split_word(&rest[start..]);
+        (word, rest) = split_word(rest);
         if rest.starts_with('.') && is_letter(word) {
             word.clone_into(&mut initials);
             while let Some((initial, after)) = split_initial(rest) {

@@ -20,7 +20,10 @@ fn the_fast_paths_change_nothing() {
 
 #[test]
 fn each_rule_holds_at_each_position_of_a_window() {
-    for rule in ["c++ d", "a.b.c", "a. b. c", "a.bc", "a.b1", "a.é", "abé", "1+1", "x"] {
+    for rule in [
+        "c++ d", "a.b.c", "a. b. c", "a.bc", "a.b1", "a.é", "abé", "1+1", "x", "a<=b", "1 * 2", "a-€",
+        "=======",
+    ] {
         for length in 0..140 {
             assert_as_reference(&(" ".repeat(length) + rule));
             assert_as_reference(&("z".repeat(length) + rule));
@@ -84,10 +87,53 @@ fn marks_and_signs_belong_to_their_word() {
     for (text, expected) in [
         ("ข้าว ข่าว", "ข้าว|ข่าว"),
         ("कर्म", "कर्म"),
-        ("C# C++11 #1 2+2", "c#|c++|11|1|2|2"),
+        ("C# C++11 #1 2+2", "c#|c++|11|1|2|+|2"),
         ("S.A. de C.V. 1.2 a.bc", "sa|de|cv|1|2|a|bc"),
         ("Plan B. A new start", "plan|b|a|new|start"),
     ] {
         assert_eq!(words(text), expected);
+    }
+}
+
+#[test]
+fn a_symbol_is_a_word() {
+    for (text, expected) in [
+        ("a<b a > b", "a|<|b|a|>|b"),
+        ("$100 €100 100₹ 5% 5‰", "$|100|€|100|100|₹|5|%|5|‰"),
+        ("good😀 bad 😡", "good|😀|bad|😡"),
+        ("x == 1, x != 1, x ≠ 1!", "x|==|1|x|!|=|1|x|!|=|1"),
+        ("age ≥ 18, age>=18, 18+", "age|>|=|18|age|>|=|18|18|+"),
+        ("★★★ ========== ──┼──", "★★★|====="),
+        ("№5 20℃ ＜", "no|5|20|°|c|<"),
+        ("Acme® | ~Acme™ © \u{fffd}", "acme|acme"),
+    ] {
+        assert_eq!(words(text), expected);
+    }
+}
+
+#[test]
+fn an_operator_or_a_sign_is_a_word() {
+    for (text, expected) in [
+        ("12 + 7, 12 - 7, 12 * 7, 12 / 7", "12|+|7|12|-|7|12|*|7|12|/|7"),
+        ("12+7, 12*7, 12/7, 12^7, 12**7, ½", "12|+|7|12|*|7|12|/|7|12|^|7|12|**|7|1|/|2"),
+        ("x − y, (x)/(y), 3 * -4", "x|-|y|x|/|y|3|*|4"),
+        ("price * count, price / count", "price|*|count|price|/|count"),
+        ("-€5, 100-, A-, BBB− stable", "-|€|5|100|-|a|-|bbb|-|stable"),
+        ("(1,200.50) | ($5)", "(|1|200|50|(|$|5"),
+    ] {
+        assert_eq!(words(text), expected);
+    }
+}
+
+#[test]
+fn the_same_characters_are_no_words_as_punctuation() {
+    for text in [
+        "Smith-Jones, Smith - Jones, Smith- Jones, Smith/Jones",
+        "COVID-19, 555-1234, (555) 1234, tel. +49 30",
+        "2024/03/04, https://example.org/about",
+        "**bold** and *italic* -- hello!\n* item\n - item\n---",
+        "The Matrix (1999)",
+    ] {
+        assert!(words(text).chars().all(|c| c.is_alphanumeric() || c == '|'), "{}", words(text));
     }
 }
