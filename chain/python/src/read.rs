@@ -129,6 +129,8 @@ pub(crate) fn as_arguments(message: &str) -> String {
         "part-order",
     ];
     let message = message
+        .replace("--encoding windows-1252", "encoding='windows-1252'")
+        .replace("--encoding utf-16le", "encoding='utf-16le'")
         .replace("--no-quotes", "quotes=False")
         .replace("--skip-bad-lines", "skip_bad_lines=True")
         .replace("--id-spelling 0.1.2", "id_spelling='0.1.2'")

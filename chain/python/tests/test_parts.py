@@ -47,7 +47,7 @@ def attempt(folder: Path, command: str, limit: str = "") -> subprocess.Completed
     return subprocess.run([*shell, *TOOLS, *command.split()], cwd=folder, check=False, capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("other", ["b.json.gz", "stats.json", "b.jsonl.xz", "b.csv", "b.txt", "part-1", "_b.jsonl"])
+@pytest.mark.parametrize("other", ["a.json.gz", "b.csv", "b.txt", "part-1", "_b.jsonl"])
 def test_a_file_that_is_not_read_is_named(tmp_path: Path, other: str) -> None:
     write_shard(tmp_path / "a.jsonl.gz", "anvil")
     write_shard(tmp_path / other, "bolt")

@@ -9,6 +9,7 @@ use super::error::Fault;
 use super::input::extension::extension;
 use super::input::parts;
 use super::input::parts::Listing;
+use super::input::signature::{self, Signature};
 use super::input::spool::Spool;
 use super::rows::elements::{Class, Element};
 use super::rows::matrix::Labels;
@@ -105,7 +106,7 @@ pub(crate) fn for_each_part(
                 }
             }
 
-            if Format::of(&source.extension).is_none() && parts::is_parquet(&part)? {
+            if Format::of(&source.extension).is_none() && signature::is_parquet(&part)? {
                 "parquet".clone_into(&mut source.extension);
             }
             take(source, true)
@@ -229,15 +230,9 @@ fn mismatch(source: &Source, format: &Format) -> io::Result<Option<String>> {
         "parquet" => "Parquet".to_owned(),
         name => format!(".{name}"),
     };
-    let magics: [(&[u8], &str, &str); 5] = [
-        (b"\x89HDF", "hdf5", "HDF5: rename it to .hdf5"),
-        (b"\x93NUMPY", "npy", "a single NumPy array: rename it to .npy"),
-        (b"PK\x03\x04", "npz", "a zip archive: rename it to .npz, or to .xlsx if it is a workbook"),
-        (b"PAR1", "parquet", "Parquet: rename it to .parquet"),
-        (b"ARROW1", "arrow", "Arrow: rename it to .arrow"),
-    ];
-    if let Some((_, name, what)) = magics.iter().find(|(magic, ..)| start.starts_with(magic)) {
-        return Ok((*name != format.name).then(|| format!("not a .{} file; it is {what}", format.name)));
+    if let Some(Signature { extension, advice, .. }) = Signature::of(&start) {
+        let message = format!("not a .{} file; it is {advice}", format.name);
+        return Ok((*extension != format.name).then_some(message));
     }
     let is_text = start.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
     Ok(if start.starts_with(b"version https://git-lfs") {

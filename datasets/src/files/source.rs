@@ -3,6 +3,7 @@
 //! Standard input is copied to a temporary file. So are a workbook, as CSV, and JSON, as JSON Lines: the rules for
 //! headers and columns then exist once.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -11,7 +12,8 @@ use std::sync::Arc;
 use encoding_rs::Encoding;
 
 use super::error::Fault;
-use super::input::extension::{format_extension, is_compressed};
+use super::input::extension::{format_extension, is_compressed, unread_compression};
+use super::input::signature::{self, Signature};
 use super::input::spool::{self, Segment, Spool};
 use super::tables::text;
 use super::tables::workbook::{self, Sheet};
@@ -100,6 +102,12 @@ impl Source {
             return Err(Fault::content(
                 "not a regular file; save the data to a file first, or pipe it to `-`",
             ));
+        } else if let Some(name) = unread_compression(path)
+            && !signature::is_parquet(path)?
+        {
+            return Err(Fault::content(format!(
+                "the file is compressed with {name}, but only gzip and Zstandard are read; decompress it first"
+            )));
         }
         Ok(source)
     }
@@ -182,9 +190,7 @@ impl Source {
 
     /// The first 64 bytes, or all of a shorter file.
     pub(crate) fn start(&self) -> io::Result<Vec<u8>> {
-        let mut start = Vec::new();
-        self.reader()?.take(64).read_to_end(&mut start)?;
-        Ok(start)
+        signature::start_of(self.reader()?)
     }
 
     pub(crate) fn without_quotes(&self) -> Self {
@@ -206,20 +212,11 @@ impl Source {
     /// The extension that the content suggests.
     fn sniff(&self) -> Result<&'static str, Fault> {
         let start = self.start()?;
-        Ok(if start.starts_with(b"\x93NUMPY") {
-            "npy"
-        } else if start.starts_with(b"\x89HDF") {
-            "hdf5"
-        } else if start.starts_with(b"PAR1") {
-            "parquet"
-        } else if start.starts_with(b"ARROW1") || start.starts_with(&[0xff; 4]) {
-            "arrow"
-        } else if start.starts_with(b"PK\x03\x04") {
-            if start.windows(4).any(|name| name == b".npy") { "npz" } else { "xlsx" }
-        } else if text::is_json(self)? {
-            "json"
-        } else {
-            "txt"
+        Ok(match Signature::of(&start).map(|format| format.extension) {
+            Some("npz") if !start.windows(4).any(|name| name == b".npy") => "xlsx",
+            Some(extension) => extension,
+            None if text::is_json(self)? => "json",
+            None => "txt",
         })
     }
 
@@ -231,6 +228,34 @@ impl Source {
             ..Self::named(&self.path)
         }
     }
+}
+
+/// The keys in the first rows of JSON or JSON Lines.
+pub(crate) struct JsonKeys {
+    names: BTreeSet<String>,
+    has_several_lines: bool,
+}
+
+impl JsonKeys {
+    /// Whether these are rows of the same table. Some keys may be rare, but one object with few of them is metadata.
+    pub(crate) fn fit(&self, table: &Self) -> bool {
+        let shared = self.names.intersection(&table.names).count();
+        let all = self.names.union(&table.names).count();
+        shared == all || (self.has_several_lines && 2 * shared >= all)
+    }
+}
+
+/// `None` for a file without such rows.
+pub(crate) fn json_keys(path: &Path, dialect: &Dialect) -> Option<JsonKeys> {
+    let mut source = Source::unconverted(path, dialect).ok()?;
+    if text::begins_as_json_lines(&source) {
+        "jsonl".clone_into(&mut source.extension);
+    }
+    let source = source.convert(dialect, &mut Spool::default(), &mut Vec::new()).ok()?;
+
+    let names = text::first_keys(&source);
+    let has_several_lines = text::begins_as_json_lines(&source);
+    (!names.is_empty()).then_some(JsonKeys { names, has_several_lines })
 }
 
 fn delimiter(name: &str) -> Result<u8, Fault> {

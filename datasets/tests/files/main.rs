@@ -6,6 +6,7 @@ mod arrays;
 mod binary;
 mod bits;
 mod corpus;
+mod folders;
 #[cfg(feature = "parquet")]
 mod parquet;
 mod part_order;
@@ -62,6 +63,7 @@ impl Folder {
 
     fn write(&self, name: &str, bytes: &[u8]) -> PathBuf {
         let path = self.0.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, bytes).unwrap();
         path
     }

@@ -101,14 +101,6 @@ fn floats_named_like_ids_are_kept_by_read_and_reported_by_load() {
 }
 
 #[test]
-fn a_delta_lake_table_is_refused() {
-    let folder = Folder::new();
-    folder.write("part-0.parquet", &std::fs::read(fixture("columns")).unwrap());
-    std::fs::create_dir(folder.0.path().join("_delta_log")).unwrap();
-    assert!(refusal(folder.0.path()).contains("Delta Lake"));
-}
-
-#[test]
 fn faults_are_named_by_row_and_column() {
     for (name, place) in [
         ("null", "row 2, column `y`"),

@@ -239,7 +239,7 @@ fn rows_that_are_no_data_get_a_warning() {
     for (content, expected) in [
         ("size,6,9,14\nsmall,0.5,0.25,1\nlarge,1.5,2.5,3\n", "line 1 (\"size,6,9,14\") is read as a row"),
         ("a,name\n1,x\n2,y\n3,Grand Total:\n", "line 4 looks like a total"),
-        ("name,a,b\nx,1,0.1\ny,2,0.2\nz,7,0.3\nall shops,10,0.6\n", "row 3, the last, looks like a total"),
+        ("name,a,b\nx,1,0.1\ny,2,0.2\nz,7,0.3\nshops,10,0.6\n", "row 3, the last, looks like a total"),
     ] {
         let warnings = loaded("a.csv", content, &options("")).warnings;
         assert!(warnings.concat().contains(expected), "{warnings:?}");

@@ -3,9 +3,9 @@
 use std::io::Write;
 
 use proptest::prelude::*;
-use tensor_datasets::files::{LoadError, Loaded, load};
+use tensor_datasets::files::{LoadError, Loaded, TextOptions, load, load_texts};
 
-use crate::{DENSE, Folder, dense_rows, options};
+use crate::{DENSE, Folder, dense_rows, options, refusal};
 
 fn read(extension: &str, bytes: impl AsRef<[u8]>, flags: &str) -> Result<Loaded, LoadError> {
     load(&Folder::new().write(&format!("x.{extension}"), bytes.as_ref()), &options(flags))
@@ -70,7 +70,6 @@ fn every_encoding_gives_the_same_rows_and_ids() {
         for (extension, bytes) in [
             ("TSV", utf16("\u{feff}", u16::to_le_bytes)),
             ("csv", utf16("\u{feff}", u16::to_be_bytes)),
-            ("txt", utf16("", u16::to_le_bytes)),
             ("tsv.gz", gzip.finish().unwrap()),
         ] {
             let loaded = read(extension, bytes, "id=name").unwrap();
@@ -78,9 +77,87 @@ fn every_encoding_gives_the_same_rows_and_ids() {
             assert!(loaded.ids.unwrap() == ["é€", &long], "{extension}");
         }
     }
-    let loaded = read("csv", b"name,a\n\xe9\x80,1\n", "id=name").unwrap();
-    assert_eq!(loaded.ids.unwrap(), ["é€"]);
-    assert!(loaded.warnings[0].contains("Windows-1252"));
+}
+
+#[test]
+fn another_encoding_is_refused_with_its_line_until_it_is_named() {
+    // The line lies beyond the sample and the first buffer.
+    let above = |line: &str| line.repeat(20_000);
+    for (name, start, last, line) in [
+        ("a.csv", "name,a\n".to_owned(), &b"\xe9\x80,1\n"[..], 2),
+        ("b.csv", format!("name,a\n{}", above("x,1\n")), b"\xe9\x80,1", 20_002),
+        ("c.tsv", "name\ta\r\n\r\n".to_owned(), b"\xe9\x80\t1\r\n", 3),
+        ("d.jsonl", "{\"name\":\"x\",\"a\":1}\n".to_owned(), b"{\"name\":\"\xe9\x80\",\"a\":1}", 2),
+        ("e.json", "[\n".to_owned(), b"{\"name\":\"\xe9\x80\",\"a\":1}]", 2),
+        ("f.txt", "x\ny\n".to_owned(), b"\xe9\x80\n", 3),
+    ] {
+        let folder = Folder::new();
+        let path = folder.write(name, &[start.as_bytes(), last].concat());
+        let mut texts = TextOptions::default();
+        texts.column = (name != "f.txt").then(|| "name".to_owned());
+        for message in [refusal(&path), load_texts(&path, &texts).unwrap_err().to_string()] {
+            assert!(message.contains(&format!("line {line}: invalid UTF-8")), "{message}");
+            assert!(message.ends_with("--encoding windows-1252"), "{message}");
+        }
+
+        texts.dialect.encoding = Some("windows-1252".to_owned());
+        assert_eq!(load_texts(&path, &texts).unwrap().texts.last().unwrap(), "é€", "{name}");
+    }
+}
+
+#[test]
+fn a_character_must_not_span_two_cells() {
+    assert!(rows("csv", b"p,q,a\n\xc3,\xa9,1\n", "").unwrap_err().contains("line 2: invalid UTF-8"));
+}
+
+#[test]
+fn utf_16_without_a_mark_must_be_named() {
+    let bytes: Vec<u8> = "a,b\n1,2\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let folder = Folder::new();
+    let path = folder.write("a.csv", &bytes);
+    assert!(refusal(&path).ends_with("--encoding utf-16le"));
+
+    let mut named = options("");
+    named.dialect.encoding = Some("utf-16le".to_owned());
+    assert_eq!(dense_rows(&load(&path, &named).unwrap().rows), [[1.0, 2.0]]);
+}
+
+#[test]
+fn invalid_bytes_of_a_named_encoding_are_refused_with_their_line() {
+    let mut named = options("");
+    named.dialect.encoding = Some("shift_jis".to_owned());
+    for last in [&b"\x81 ,3\n"[..], b"z,3\x81"] {
+        let folder = Folder::new();
+        let path = folder.write("a.csv", &[b"name,a\nx,1\ny,2\n", last].concat());
+        let message = load(&path, &named).unwrap_err().to_string();
+        assert!(message.contains("line 4: invalid Shift_JIS"), "{message}");
+    }
+}
+
+#[test]
+fn a_last_row_of_totals_is_left_out() {
+    for (text, count) in [
+        ("name,a\nx,1\ny,2\nTotal,3\n", 2),
+        ("name,a,mean\nx,1,5\ny,2,6\nz,4,7\nGrand total:,7,6\n\n", 3),
+        ("name;a;b\nx;1,5;1.000\ny;2,25;2.000\nSumme;3,75;3.000\n", 2),
+        ("name,a,b,c\nx,1,0.1,1\ny,2,0.2,1\nz,7,0.3,1\nAll shops,10,0.6,\n", 3),
+        // These rows are data.
+        ("firm,sales\nBP,210\nShell,316\nTotal,218\n", 3),
+        ("rank,firm,sales\n1,Shell,316\n2,BP,250\n3,Total,218\n", 3),
+        ("firm,plants,sales\nBP,1,210\nShell,1,316\nTotal,2,218\n", 3),
+        ("review,stars\nBad,1\nPoor,1\nFair,3\nAll good,5\n", 4),
+    ] {
+        let folder = Folder::new();
+        let path = folder.write("a.csv", text.as_bytes());
+        let loaded = load(&path, &options("")).unwrap();
+        assert_eq!(loaded.rows.rows(), count, "{text:?}");
+        let is_left_out = count < text.trim().lines().count() - 1;
+        assert_eq!(loaded.warnings.concat().contains("holds the totals"), is_left_out, "{text:?}");
+
+        let mut texts = TextOptions::default();
+        texts.column = text.split([',', ';']).next().map(str::to_owned);
+        assert_eq!(load_texts(&path, &texts).unwrap().texts.len(), count, "{text:?}");
+    }
 }
 
 #[test]
@@ -112,7 +189,7 @@ fn a_guess_comes_with_a_warning() {
         ("0,1,2\n3,4,5\n", "is read as a row"),
         ("a;b\n1,234;5,678\n", "\"1,234\" is read as 1.234"),
         ("n,a\n1,9\n2,9\n3,9\n4,9\n5,9\n", "`n` counts the rows"),
-        ("name,a\nx,1\ny,2\nTotal,3\n", "line 4 looks like a total"),
+        ("name,a\nx,1\ny,2\nTotal,4\n", "line 4 looks like a total"),
         (
             "t,a\n9007199254740993,1\n9007199254740992,2\n",
             "`t`: rounding to f32 merges close values (largest error 1)",
@@ -157,14 +234,19 @@ fn the_names_of_the_components_are_reported() {
 }
 
 #[test]
-fn years_are_a_header_if_an_option_says_so() {
+fn years_are_a_header_unless_years_lie_below() {
     let text = "country,2019,2020\nNO,5,6\nSE,7,8\n";
     let loaded = read("csv", text, "id=country").unwrap();
     assert_eq!(dense_rows(&loaded.rows), [[5.0, 6.0], [7.0, 8.0]]);
     assert_eq!(loaded.ids.unwrap(), ["NO", "SE"]);
     assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
-    let warnings = read("csv", text, "").unwrap().warnings;
-    assert!(warnings[0].contains("is read as a row"), "{warnings:?}");
+    for text in [text, "1990,2000\n5,6\n7,8\n"] {
+        assert_eq!(rows("csv", text, ""), expected(&[[5.0, 6.0], [7.0, 8.0]]));
+    }
+    let sizes = "size,6,9\nS,0.5,1.5\nM,2.5,3.5\nL,4.5,5.5\n";
+    assert_eq!(read("csv", sizes, "").unwrap().columns, ["6", "9"]);
+    let lives = "Ada,1815,1852\nAlan,1912,1954\n";
+    assert_eq!(rows("csv", lives, ""), expected(&[[1815.0, 1852.0], [1912.0, 1954.0]]));
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn tables_give_their_texts_and_ids() {
     let folder = Folder::new();
     let files: [(&str, &[u8]); 5] = [
         ("comma.csv", "\u{feff}id,Name\r\n1,\"Müller, AG\"\r\n2,\r\n".as_bytes()),
-        ("excel.csv", b"sep=;\nname;id\nM\xfcller, AG;1\n;2"),
+        ("excel.csv", "sep=;\nname;id\nMüller, AG;1\n;2".as_bytes()),
         ("tabs.tsv", "id\tname\n1\tMüller, AG\n\n2\t\n".as_bytes()),
         ("table.txt", "id|name\n1|Müller, AG\n2|\n".as_bytes()),
         (
@@ -32,7 +32,7 @@ fn tables_give_their_texts_and_ids() {
             let found = read(&folder.write(name, bytes), column, Some("id")).unwrap();
             assert_eq!(found.texts, ["Müller, AG", ""], "{name}");
             assert_eq!(found.ids.unwrap(), ["1", "2"], "{name}");
-            assert_eq!(found.warnings.len(), usize::from(name == "excel.csv"), "{name}");
+            assert!(found.warnings.is_empty(), "{name}");
         }
     }
 }

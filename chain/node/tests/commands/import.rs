@@ -102,8 +102,9 @@ fn values_come_from_every_table_format() {
         assert_eq!(dir.ok(&format!("get value/a --data-dir {name}")).0, " two\nlines ", "{name}");
     }
     dir.write("old.csv", b"key,note,x\nb,caf\xe9,1.5\n");
-    let (_, stderr) = dir.ok("import old.csv --key-column key --value-column note --data-dir csv");
-    assert!(stderr.contains("the values are not UTF-8"), "{stderr}");
+    let import = "import old.csv --key-column key --value-column note --data-dir csv";
+    dir.fails(import, 1, "line 2: invalid UTF-8");
+    dir.ok(&format!("{import} --encoding windows-1252"));
     assert_eq!(dir.ok("get value/b --data-dir csv").0, "café");
 }
 

@@ -40,7 +40,7 @@ def read(
         text: Read the texts of one or several columns instead of vectors. True takes the only column.
         skip_missing: Leave out rows with a missing value.
         standardize: Give each column the mean 0 and the standard deviation 1, before rounding to float32.
-        encoding: The encoding of a text file, such as ``windows-1251``.
+        encoding: The encoding of a text file, such as ``windows-1252``. By default UTF-8, or by its byte order mark.
         quotes: False makes ``"`` an ordinary character in CSV and TSV.
         sheet: The sheet of an Excel file.
         delimiter: The character between the cells of CSV. By default it is found from the content.

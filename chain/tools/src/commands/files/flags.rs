@@ -10,7 +10,7 @@ use tensor_datasets::files::{Dialect, IdSpelling, PartOrder, ReadOptions};
 /// What a file does not say about itself.
 #[derive(Debug, Args)]
 pub struct DialectArgs {
-    /// The encoding of a text file, such as windows-1251 or shift_jis [default: UTF-8, UTF-16 or Windows-1252].
+    /// The encoding of a text file, such as windows-1252 or shift_jis [default: UTF-8, or by its byte order mark].
     #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
     /// In CSV and TSV, read " as an ordinary character.

@@ -119,14 +119,31 @@ impl<'a> Loading<'a> {
         if self.first == Path::new("-") && self.second.is_some_and(|(path, _)| path == self.first) {
             return Err(Failure::new(Exit::Usage, "only one of the two files can be standard input"));
         }
-        let (mut first, mut second) = match self.args.texts(self.terms) {
-            Some((column, terms)) => self.load_texts(config, column, terms)?,
-            None => self.load_vectors(config)?,
+        let loaded = match self.args.texts(self.terms) {
+            Some((column, terms)) => self.load_texts(config, column, terms),
+            None => self.load_vectors(config),
         };
+        let (mut first, mut second) = loaded.map_err(|failure| self.with_own_encoding(failure))?;
         std::iter::once(&mut first)
             .chain(&mut second)
             .for_each(|input| input.keeps_nesting = self.args.keep_nesting);
         Ok((first, second))
+    }
+
+    /// `--encoding` applies to both files, so the remedy for one must not garble the other.
+    fn with_own_encoding(&self, failure: Failure) -> Failure {
+        let Some((second, _)) = self.second.filter(|&(second, _)| second != self.first) else {
+            return failure;
+        };
+        let Some(message) = failure.message().filter(|message| message.contains(" --encoding")) else {
+            return failure;
+        };
+        let message = if message.starts_with(&format!("{}: ", second.display())) {
+            message.replace(" --encoding", " --query-encoding")
+        } else {
+            format!("{message}; add --query-encoding utf-8 if {} is UTF-8", second.display())
+        };
+        Failure::new(failure.exit(), message)
     }
 
     fn load_vectors(&self, config: &Config) -> Result<(Input, Option<Input>), Failure> {

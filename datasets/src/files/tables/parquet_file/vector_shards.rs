@@ -14,7 +14,7 @@ use super::float_lists::FloatLists;
 use super::{BATCH_BYTES, Footprint, ParquetFile};
 use crate::files::columns::{Choice, Kind};
 use crate::files::error::{Fault, without_panic};
-use crate::files::input::parts;
+use crate::files::input::{parts, signature};
 use crate::files::source::Source;
 use crate::files::tables::columnar::{self, Columnar, StoredRows, StoredType};
 use crate::files::tables::encoding::Encoding;
@@ -92,7 +92,7 @@ impl<'a> VectorShards<'a> {
     fn parquet_source(&self, path: &Path) -> Option<Source> {
         let named = Source::named(path);
         let is_named = matches!(&*named.extension, "parquet" | "parq" | "pq");
-        let is_recognised = || self.context.has_parts && parts::is_parquet(path).unwrap_or(false);
+        let is_recognised = || self.context.has_parts && signature::is_parquet(path).unwrap_or(false);
         if named.is_compressed || !(is_named || named.extension.is_empty() && is_recognised()) {
             return None;
         }

@@ -4,8 +4,8 @@ use std::path::{Component, Path, PathBuf};
 
 use super::{Shard, Stamp};
 use crate::files::error::Fault;
-use crate::files::input::parts;
 use crate::files::input::spool::Spool;
+use crate::files::input::{parts, signature};
 use crate::files::source::Source;
 use crate::files::tables::encoding::Encoding;
 use crate::files::tables::table::Part;
@@ -118,7 +118,7 @@ impl Opener<'_> {
             #[cfg(feature = "parquet")]
             "parquet" | "parq" | "pq" => Encoding::Parquet,
             #[cfg(feature = "parquet")]
-            _ if self.is_split && parts::is_parquet(path)? => Encoding::Parquet,
+            _ if self.is_split && signature::is_parquet(path)? => Encoding::Parquet,
             _ => return Ok(None),
         };
 

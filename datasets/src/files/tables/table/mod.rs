@@ -105,7 +105,7 @@ impl Part {
         let positions = || self.positions(names, wanted);
         match &self.encoding {
             Encoding::Csv(shape) => shape.scan(&self.source, &positions()?, purpose, warnings, visit),
-            Encoding::Lines => text::scan_lines(&self.source, wanted.len(), warnings, visit),
+            Encoding::Lines => text::scan_lines(&self.source, wanted.len(), visit),
             Encoding::JsonLines => text::scan_jsonl(
                 &self.source,
                 &wanted.iter().map(|&at| &*names[at]).collect::<Vec<_>>(),

@@ -1,15 +1,12 @@
 //! `.csv`, `.tsv` and `.txt`: streams the records of a file into rows.
 
-use std::borrow::Cow;
-
-use csv::ByteRecord;
+use csv::StringRecord;
 
 use super::cell::{Notation, push_number, push_vector};
 use super::csv_layout::{Layout, Record, ends_in_vector, notation, score, word_count};
-use super::decode::{recoded, text};
 use super::records::Records;
 use super::shape::{Shape, detect_quoting};
-use super::{SAMPLE_BYTES, SAMPLE_ROWS};
+use super::{SAMPLE_BYTES, SAMPLE_ROWS, delimiter};
 use crate::files::columns::{Choice, choose};
 use crate::files::error::Fault;
 use crate::files::rows::matrix::Matrix;
@@ -26,7 +23,9 @@ pub(crate) fn read_tsv(source: Source, context: &mut Context<'_>) -> Result<(), 
 }
 
 fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_>) -> Result<(), Fault> {
-    let delimiter = source.delimiter().unwrap_or_else(|| sniff(&source, expected));
+    // The last of equals wins: a comma is the likeliest to stand inside cells.
+    let delimiter =
+        delimiter::find(&source, b" ,|;\t", |delimiter, records| Fit::of(delimiter, records, expected));
     detect_quoting(&mut source, delimiter, &mut context.warnings)?;
     let sample = sample(&source, delimiter, SAMPLE_BYTES)?;
     let declared_rows = word_count(&sample).filter(|_| delimiter == b' ');
@@ -53,31 +52,24 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
         has_empty_rows: context.options.skip_missing,
     };
     let (mut warnings, before) = (Vec::new(), matrix.position());
-    let (mut recoded_ids, mut recoded_values) = (false, false);
     shape.for_each_row(&source, &mut warnings, |record, line| {
         let pushed = record.map_or(Ok(()), |record| push_row(record, &shape, &choice, notation, &mut matrix));
         pushed.and_then(|()| matrix.end_row()).map_err(|fault| fault.at(format_args!("line {line}")))?;
         let cell = |at: usize| record.and_then(|record| record.get(at)).unwrap_or_default();
         let in_sheet = |at: usize| source.sheet.as_ref().map(|sheet| sheet.cell(line - 1, at));
         if let Some(at) = choice.id {
-            let id = text(cell(at));
-            recoded_ids |= matches!(id, Cow::Owned(_));
-            let id =
-                context.respelling.choose_for(&shape.names[at], id.trim().to_owned(), in_sheet(at).as_ref());
+            let id = cell(at).trim().to_owned();
+            let id = context.respelling.choose_for(&shape.names[at], id, in_sheet(at).as_ref());
             context.push_id(id)?;
         }
         if let Some(at) = choice.value {
-            let value = text(cell(at));
-            recoded_values |= matches!(value, Cow::Owned(_));
-            let value =
-                context.respelling.choose_for(&shape.names[at], value.into_owned(), in_sheet(at).as_ref());
+            let value = cell(at).to_owned();
+            let value = context.respelling.choose_for(&shape.names[at], value, in_sheet(at).as_ref());
             context.push_value(value.into_bytes())?;
         }
         Ok(())
     })?;
     let rows = matrix.position() - before;
-    warnings.extend(recoded_ids.then(|| recoded("the ids", "are")));
-    warnings.extend(recoded_values.then(|| recoded("the values", "are")));
     warnings.extend(
         declared_rows
             .filter(|&count| count != rows)
@@ -90,7 +82,7 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
 }
 
 fn push_row(
-    record: &ByteRecord,
+    record: &StringRecord,
     shape: &Shape,
     choice: &Choice,
     notation: Notation,
@@ -105,44 +97,41 @@ fn push_row(
             shape.names.len()
         )));
     }
-    // One check of the whole row is much faster than one for each cell.
-    let whole = str::from_utf8(record.as_slice()).ok();
     for &at in &choice.components {
-        let checked = whole.zip(record.range(at)).and_then(|(whole, range)| whole.get(range));
-        let cell = checked.map_or_else(|| text(record.get(at).unwrap_or_default()), Cow::Borrowed);
+        let cell = record.get(at).unwrap_or_default();
         if choice.is_vector {
             push_vector(matrix, cell.trim())?;
         } else {
-            push_number(matrix, &cell, notation)?;
+            push_number(matrix, cell, notation)?;
         }
     }
     Ok(())
 }
 
-/// The delimiter that splits the start of the file best. The one that the extension implies is taken if it splits the
-/// file at all.
-fn sniff(source: &Source, expected: Option<u8>) -> u8 {
-    // Under a wrong delimiter a quote may open that never closes, so only the chosen one may fail. Between tabs and
-    // spaces, a quote may be an ordinary character.
-    let short = |source: &Source, delimiter| sample(source, delimiter, SAMPLE_BYTES / 16).unwrap_or_default();
-    let score_of = |delimiter| match delimiter {
-        b'\t' | b' ' => {
-            score(&short(source, delimiter)).max(score(&short(&source.without_quotes(), delimiter)))
+/// How well a delimiter splits the start of a file of numbers, the worst first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    Spaces,
+    /// One column of vectors, whose spaces are no delimiters.
+    OneVector,
+    /// So many records have the common width.
+    Even(usize),
+    WordVectors,
+    /// The extension implies the delimiter, and it splits the file at all.
+    Expected,
+}
+
+impl Fit {
+    fn of(delimiter: u8, records: &[Record], expected: Option<u8>) -> Option<Self> {
+        match (delimiter, score(records)) {
+            (_, 1..) if expected == Some(delimiter) => Some(Self::Expected),
+            (b' ', _) if word_count(records).is_some() => Some(Self::WordVectors),
+            (b' ', 1..) => Some(Self::Spaces),
+            (_, even @ 1..) => Some(Self::Even(even)),
+            (b',', 0) if ends_in_vector(records) => Some(Self::OneVector),
+            _ => None,
         }
-        _ => score(&short(source, delimiter)),
-    };
-    let by_comma = short(source, b',');
-    let declared = by_comma.first().and_then(Record::declared_delimiter);
-    declared.or_else(|| expected.filter(|&delimiter| score_of(delimiter) > 0)).unwrap_or_else(|| {
-        // The last of equal scores wins: a comma is the likeliest to stand inside cells.
-        let others = b"|;\t".map(|delimiter| (score_of(delimiter), delimiter));
-        match [(score(&by_comma), b',')].into_iter().chain(others).max_by_key(|&(score, _)| score) {
-            _ if word_count(&short(&source.without_quotes(), b' ')).is_some() => b' ',
-            Some((1.., delimiter)) => delimiter,
-            _ if !ends_in_vector(&by_comma) && score_of(b' ') > 0 => b' ',
-            _ => b',',
-        }
-    })
+    }
 }
 
 pub(super) fn sample(source: &Source, delimiter: u8, max_bytes: usize) -> Result<Vec<Record>, Fault> {
@@ -152,10 +141,7 @@ pub(super) fn sample(source: &Source, delimiter: u8, max_bytes: usize) -> Result
         let record = &records.record;
         bytes += record.as_slice().len() + record.len();
         memory::check(record.len() as u64 * 256 + record.as_slice().len() as u64 * 3)?;
-        sample.push(Record::new(
-            records.line(),
-            record.iter().map(|cell| text(cell).trim().to_owned()).collect(),
-        ));
+        sample.push(Record::new(records.line(), record.iter().map(|cell| cell.trim().to_owned()).collect()));
     }
     Ok(sample)
 }

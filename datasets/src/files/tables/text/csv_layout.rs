@@ -243,17 +243,25 @@ fn is_numeric_header(records: &[Record], warnings: &mut Vec<String>) -> bool {
     let only_floats = body.len() >= 3
         && body.iter().all(|row| numbers.iter().all(|&at| row.cell(at) != Cell::Number { integer: true }));
     let is_long = numbers.len() >= 8 && body[0].texts[0] != numbers.len().to_string();
-    let is_header = has_name || (counts && (is_long || only_floats || (over_floats && numbers.len() >= 3)));
-    // Such as years.
     let integer = |at: usize| first.texts[at].parse::<u32>().ok().map(u64::from);
     let consecutive =
         numbers.windows(2).all(|pair| integer(pair[0]).is_some_and(|n| integer(pair[1]) == Some(n + 1)));
-    let are_years = numbers.iter().all(|&at| integer(at).is_some_and(|year| (1800..=2200).contains(&year)))
-        && numbers.windows(2).all(|pair| integer(pair[0]) < integer(pair[1]));
+    let ascend = numbers.len() > 1 && numbers.windows(2).all(|pair| integer(pair[0]) < integer(pair[1]));
+    let has_years = |record: &Record| {
+        let year = |at: usize| record.texts.get(at)?.parse::<u32>().ok();
+        numbers.iter().all(|&at| year(at).is_some_and(|year| (1800..=2200).contains(&year)))
+    };
+    let are_years = ascend && has_years(first);
     // Such as sizes or ages after the name of the first column.
-    let are_labels = first.cell(0) == Cell::Text
-        && numbers.windows(2).all(|pair| integer(pair[0]) < integer(pair[1]))
+    let are_labels = ascend
+        && first.cell(0) == Cell::Text
         && numbers.iter().any(|&at| below(at) == Kind::Number { integer: false });
+    // Years above years may be those of births and deaths.
+    let years_below = body.iter().filter(|row| has_years(row)).count();
+    let is_header = has_name
+        || (counts && (is_long || only_floats || (over_floats && numbers.len() >= 3)))
+        || (are_years && 2 * years_below < body.len())
+        || (are_labels && only_floats);
     if is_header && !(has_name && counts) {
         warnings.push(format!(
             "line {line} ({text}) is read as the header; if it is a row, put a header above it"

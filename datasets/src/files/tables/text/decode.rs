@@ -1,10 +1,12 @@
-//! Opens a text file as UTF-8, whether it is compressed, has a byte order mark, or has another encoding.
+//! Opens a text file as UTF-8, whether it is compressed, has a byte order mark, or has a named encoding.
+//!
+//! Nothing is guessed. UTF-8 passes through unchecked: each reader validates it, and names the line that is invalid.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::sync::Arc;
 
-use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
 
 use super::bad_lines::GoodLines;
 use crate::files::Compression;
@@ -70,80 +72,69 @@ pub(super) fn open(source: &Source) -> Result<Reader, Fault> {
     }
 
     let mut reader = decompressed(source)?;
-    let (mark, encoding) = detect_encoding(reader.fill_buf()?, source)?;
+    let (encoding, mark) = encoding_of(reader.fill_buf()?, source);
     reader.consume(mark);
-    if let Some(encoding) = encoding {
-        let decoder = Some(encoding.new_decoder_without_bom_handling());
-        reader = buffered(Recoded { inner: reader, decoder, decoded: io::Cursor::default() });
+    if encoding != UTF_8 {
+        let decoder = encoding.new_decoder_without_bom_handling();
+        reader = buffered(Recoded { inner: reader, decoder, end: None, decoded: io::Cursor::default() });
     }
-    if is_binary(reader.fill_buf()?) {
-        return Err(Fault::content("the file is not text; check its extension"));
+    if has_early_nul(reader.fill_buf()?) {
+        return Err(Fault::content(
+            "the file is not text in UTF-8; check its extension, save it as UTF-8, or name its encoding, such as \
+             --encoding utf-16le",
+        ));
     }
     Ok(reader)
 }
 
-/// The length of the byte order mark, and the encoding unless it is UTF-8.
-fn detect_encoding(start: &[u8], source: &Source) -> Result<(usize, Option<&'static Encoding>), Fault> {
-    Ok(match start {
-        [0xef, 0xbb, 0xbf, ..] => (3, None),
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(Fault::content("the file is UTF-32; save it as UTF-8"));
-        }
-        [0xff, 0xfe, ..] => (2, Some(UTF_16LE)),
-        [0xfe, 0xff, ..] => (2, Some(UTF_16BE)),
-        [1..=255, 0, 1..=255, 0, ..] => (0, Some(UTF_16LE)),
-        [0, 1..=255, 0, 1..=255, ..] => (0, Some(UTF_16BE)),
-        _ => (0, source.encoding),
-    })
+/// The encoding, and the length of the byte order mark, which overrides a named one.
+fn encoding_of(start: &[u8], source: &Source) -> (&'static Encoding, usize) {
+    Encoding::for_bom(start).unwrap_or((source.encoding.unwrap_or(UTF_8), 0))
 }
 
 /// Whether the file has another encoding than UTF-8.
 pub(crate) fn is_recoded(source: &Source) -> Result<bool, Fault> {
-    let (_, encoding) = detect_encoding(decompressed(source)?.fill_buf()?, source)?;
-    Ok(encoding.is_some_and(|encoding| encoding != UTF_8))
+    Ok(encoding_of(decompressed(source)?.fill_buf()?, source).0 != UTF_8)
 }
 
-/// A NUL shows binary data, unless it lies within a later line of what is otherwise plain UTF-8.
-fn is_binary(start: &[u8]) -> bool {
+/// Whether a NUL lies in the first line, or right after it. UTF-16 and binary data may be valid as UTF-8, but have one.
+fn has_early_nul(start: &[u8]) -> bool {
     let start = &start[..start.len().min(SNIFFED_BYTES)];
-    let Some(nul) = start.iter().position(|&byte| byte == 0) else { return false };
-
-    // In UTF-16, a NUL follows the first line break directly.
-    let is_in_later_line = start[..nul.saturating_sub(1)].contains(&b'\n');
-    let is_control = |byte: &u8| *byte != 0 && byte.is_ascii_control() && !byte.is_ascii_whitespace();
-    let is_invalid = str::from_utf8(start).is_err_and(|error| error.error_len().is_some());
-    !is_in_later_line || is_invalid || start.iter().any(is_control)
+    memchr::memchr(0, start).is_some_and(|nul| !start[..nul.saturating_sub(1)].contains(&b'\n'))
 }
 
 fn buffered(reader: impl Read + Send + 'static) -> Reader {
     Box::new(BufReader::with_capacity(BUFFER, reader))
 }
 
+/// Unlike `encoding_rs_io`, which replaces invalid bytes, this fails at them.
 struct Recoded {
     inner: Reader,
-    /// `None` after the end of the file.
-    decoder: Option<encoding_rs::Decoder>,
+    decoder: encoding_rs::Decoder,
     decoded: io::Cursor<Vec<u8>>,
+    /// Why no more text follows `decoded`. An error waits for that to be read, so that it comes in its own line.
+    end: Option<DecoderResult>,
 }
 
 impl Read for Recoded {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.decoded.fill_buf()?.is_empty() {
-            let Some(decoder) = &mut self.decoder else { break };
-            let (bytes, mut text) = (self.inner.fill_buf()?, vec![0; BUFFER]);
+        while self.decoded.fill_buf()?.is_empty() && self.end.is_none() {
+            let bytes = self.inner.fill_buf()?;
             let is_last = bytes.is_empty();
+            let mut text = vec![0; BUFFER];
             let (result, read, written) =
-                decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_last);
-            if let DecoderResult::Malformed(..) = result {
-                let name = decoder.encoding().name().trim_end_matches("LE").trim_end_matches("BE");
-                let message =
-                    format!("invalid {name}; save the file as UTF-8, or name its encoding with --encoding");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
-            }
+                self.decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_last);
             self.inner.consume(read);
             text.truncate(written);
             self.decoded = io::Cursor::new(text);
-            self.decoder.take_if(|_| is_last);
+            self.end = (is_last || matches!(result, DecoderResult::Malformed(..))).then_some(result);
+        }
+
+        if self.decoded.fill_buf()?.is_empty() && matches!(self.end, Some(DecoderResult::Malformed(..))) {
+            let name = self.decoder.encoding().name().trim_end_matches("LE").trim_end_matches("BE");
+            let message =
+                format!("invalid {name}; save the file as UTF-8, or name its encoding with --encoding");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
         self.decoded.read(buffer)
     }
@@ -155,16 +146,4 @@ pub(crate) fn as_utf8(bytes: &[u8]) -> Option<&str> {
         Some(Cow::Borrowed(text)) => Some(text),
         _ => None,
     }
-}
-
-/// A cell as text. What is not UTF-8 is taken as Windows-1252, Excel's default, and is returned owned.
-#[inline]
-pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
-    let recoded = |_| WINDOWS_1252.decode_without_bom_handling(bytes).0;
-    str::from_utf8(bytes).map_or_else(recoded, Cow::Borrowed)
-}
-
-/// The warning for owned results of [`text`].
-pub(super) fn recoded(what: &str, verb: &str) -> String {
-    format!("{what} {verb} not UTF-8 and {verb} read as Windows-1252; --encoding names another encoding")
 }

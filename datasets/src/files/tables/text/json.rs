@@ -39,7 +39,10 @@ pub(crate) fn write_lines(source: &Source, out: &mut dyn Write) -> Result<(), Fa
             break;
         }
     }
-    let text = str::from_utf8(&bytes).map_err(|_| Fault::content(super::NOT_UTF_8))?;
+    let text = str::from_utf8(&bytes).map_err(|error| {
+        let line = 1 + memchr::memchr_iter(b'\n', &bytes[..error.valid_up_to()]).count();
+        Fault::content(super::NOT_UTF_8).at(format_args!("line {line}"))
+    })?;
     let masked = Masked::new(text)?;
     let values = serde_json::Deserializer::from_str(masked.valid()).into_iter::<&RawValue>();
     let mut values =

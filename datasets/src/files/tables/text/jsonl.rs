@@ -1,17 +1,16 @@
 //! JSON Lines: on each line an object, whose keys are the columns, or an array of numbers.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::io::{BufRead, Read};
 
-use encoding_rs::UTF_8;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::cell::{Cell, Notation, kind, push_number, push_vector, usable_kind};
-use super::decode::{open_lines, text};
+use super::decode::{as_utf8, open_lines};
 use super::json_row::RowParser;
 use super::{MAX_ROW_BYTES, NOT_UTF_8, SAMPLE_BYTES, SAMPLE_ROWS, check_row_memory, list_fields};
 use crate::files::cells::field::Field;
@@ -114,6 +113,24 @@ pub(crate) fn names(source: &Source, all: bool) -> Result<Vec<String>, Fault> {
         Ok(true)
     })?;
     Ok(names)
+}
+
+/// The keys of the first lines, up to any that is no object.
+pub(crate) fn first_keys(source: &Source) -> BTreeSet<String> {
+    let mut keys = BTreeSet::new();
+    let mut rows = 0;
+    let mut bytes = 0;
+    // Whoever reads the file reports its errors.
+    let _ = each_line(source, |line| {
+        if rows == 0 && line.starts_with('[') {
+            keys.insert(ARRAYS.to_owned());
+        }
+        keys.extend(fields(line)?.into_iter().map(|(Key(key), _)| key.into_owned()));
+        rows += 1;
+        bytes += line.len();
+        Ok(rows < SAMPLE_ROWS && bytes < SAMPLE_BYTES)
+    });
+    keys
 }
 
 /// Adds the fields of the objects within lists, from the first lines.
@@ -222,20 +239,23 @@ pub(crate) const ONE_A_LINE: &str = "JSON Lines has one row on each line, as `jq
 
 /// Calls `take` with each line that is not blank, until it returns `false`.
 fn each_line(source: &Source, mut take: impl FnMut(&str) -> Result<bool, Fault>) -> Result<(), Fault> {
-    each_decoded_line(source, ONE_A_LINE, |line| {
-        let Cow::Borrowed(line) = line else { return Err(Fault::bad_line(NOT_UTF_8)) };
-        if line.trim().is_empty() { Ok(true) } else { take(line.trim()) }
-    })
+    each_decoded_line(
+        source,
+        ONE_A_LINE,
+        |line| {
+            if line.trim().is_empty() { Ok(true) } else { take(line.trim()) }
+        },
+    )
 }
 
-/// Calls `take` with each line, until it returns `false`. A line is owned if it was not UTF-8; see [`text`].
-/// `remedy` is for a line that is too long.
+/// Calls `take` with each line, until it returns `false`. `remedy` is for a line that is too long.
 pub(super) fn each_decoded_line(
     source: &Source,
     remedy: &str,
-    mut take: impl FnMut(Cow<'_, str>) -> Result<bool, Fault>,
+    mut take: impl FnMut(&str) -> Result<bool, Fault>,
 ) -> Result<(), Fault> {
     let (mut reader, line_end) = open_lines(source)?;
+    let invalid = || line_fault(NOT_UTF_8.to_owned(), remedy);
     let mut number = 1_u64;
     let mut straddling = Vec::new();
     let mut take_all = || -> Result<(), Fault> {
@@ -243,12 +263,12 @@ pub(super) fn each_decoded_line(
             // Lines that end within the buffer need no copy, and are validated together, with SIMD.
             let buffer = reader.fill_buf()?;
             let lines = &buffer[..memchr::memrchr(line_end, buffer).map_or(0, |last| last + 1)];
-            let valid = UTF_8.decode_without_bom_handling_and_without_replacement(lines);
+            let valid = as_utf8(lines);
             let mut start = 0;
             for end in memchr::memchr_iter(line_end, lines) {
-                let line = match &valid {
-                    Some(lines) => Cow::Borrowed(&lines[start..=end]),
-                    None => text(&lines[start..=end]),
+                let line = match valid {
+                    Some(lines) => &lines[start..=end],
+                    None => as_utf8(&lines[start..=end]).ok_or_else(invalid)?,
                 };
                 if !take(line)? {
                     return Ok(());
@@ -262,7 +282,7 @@ pub(super) fn each_decoded_line(
             if straddling.len() > MAX_ROW_BYTES {
                 return Err(line_too_long(remedy));
             }
-            if straddling.is_empty() || !take(text(&straddling))? {
+            if straddling.is_empty() || !take(as_utf8(&straddling).ok_or_else(invalid)?)? {
                 return Ok(());
             }
             number += 1;
@@ -287,7 +307,11 @@ fn read_line(reader: &mut impl BufRead, line_end: u8, line: &mut Vec<u8>) -> Res
 }
 
 pub(crate) fn line_too_long(remedy: &str) -> Fault {
-    let message = format!("longer than {} MiB; {remedy}", MAX_ROW_BYTES >> 20);
+    line_fault(format!("longer than {} MiB; {remedy}", MAX_ROW_BYTES >> 20), remedy)
+}
+
+/// Only the lines of JSON Lines can be skipped.
+fn line_fault(message: String, remedy: &str) -> Fault {
     if remedy == ONE_A_LINE { Fault::bad_line(message) } else { Fault::content(message) }
 }
 

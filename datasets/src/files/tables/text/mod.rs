@@ -8,6 +8,7 @@ mod cell;
 mod csv_file;
 mod csv_layout;
 mod decode;
+mod delimiter;
 mod json;
 mod json_row;
 mod jsonl;
@@ -16,6 +17,7 @@ mod long_strings;
 mod records;
 mod shape;
 mod texts;
+mod totals;
 
 use std::io;
 
@@ -26,8 +28,8 @@ pub(crate) use decode::{as_utf8, copy_byte_order_mark, encoding, is_recoded, ope
 pub(crate) use json::{is_json, write_lines as write_json_lines};
 pub(crate) use json_row::RowParser;
 pub(crate) use jsonl::{
-    ONE_A_LINE, begins_as_json_lines, holds_arrays, line_too_long, names as jsonl_names, names_in_line,
-    read as read_jsonl, scan as scan_jsonl,
+    ONE_A_LINE, begins_as_json_lines, first_keys, holds_arrays, line_too_long, names as jsonl_names,
+    names_in_line, read as read_jsonl, scan as scan_jsonl,
 };
 pub(crate) use shape::Shape;
 pub(crate) use texts::{copy_lines, find_header, scan_lines};
@@ -51,5 +53,5 @@ pub(crate) fn check_row_memory(bytes: u64) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::OutOfMemory, shortage(bytes, LONG_ROW_REMEDY)))
 }
 
-pub(crate) const NOT_UTF_8: &str =
-    "invalid UTF-8; save the file as UTF-8, or name its encoding with --encoding";
+pub(crate) const NOT_UTF_8: &str = "invalid UTF-8; save the file as UTF-8, or name its encoding, which for Western text \
+                                    from Windows is probably --encoding windows-1252";

@@ -2,11 +2,11 @@
 
 use std::io::{self, BufRead, Read};
 
-use csv::{ByteRecord, ReaderBuilder};
+use csv::{ReaderBuilder, StringRecord};
 
-use super::MAX_ROW_BYTES;
 use super::cell::Notation;
-use super::decode::{open_lines, text};
+use super::decode::open_lines;
+use super::{MAX_ROW_BYTES, NOT_UTF_8};
 use crate::files::error::Fault;
 use crate::files::source::Source;
 use crate::memory::check_memory;
@@ -14,13 +14,13 @@ use crate::memory::check_memory;
 /// The records of a file that are not blank.
 pub(super) struct Records {
     reader: csv::Reader<Lines>,
-    pub(super) record: ByteRecord,
+    pub(super) record: StringRecord,
     /// The record before it. At the end of the file, this is the last one.
-    pub(super) previous: ByteRecord,
+    pub(super) previous: StringRecord,
     /// The records are the rows of a sheet.
     is_sheet: bool,
     /// Set where runs of spaces separate cells, as `numpy.savetxt` writes them.
-    spare: Option<ByteRecord>,
+    spare: Option<StringRecord>,
     /// The rows of empty cells just before the current record, and the line of the first.
     pub(super) empty_rows: (usize, u64),
     /// Some cell had a line break in it.
@@ -35,10 +35,10 @@ impl Records {
         builder.delimiter(delimiter).quoting(!source.no_quotes).has_headers(false).flexible(true);
         Ok(Self {
             reader: builder.from_reader(lines),
-            record: ByteRecord::new(),
-            previous: ByteRecord::new(),
+            record: StringRecord::new(),
+            previous: StringRecord::new(),
             is_sheet: source.sheet.is_some(),
-            spare: (delimiter == b' ').then(ByteRecord::new),
+            spare: (delimiter == b' ').then(StringRecord::new),
             empty_rows: (0, 0),
             has_long_cells: false,
         })
@@ -55,12 +55,14 @@ impl Records {
         loop {
             let start = self.line() + 1;
             self.reader.get_mut().row_bytes = 0;
-            let found =
-                self.reader.read_byte_record(&mut self.record).map_err(|error| match error.into_kind() {
-                    csv::ErrorKind::Io(error) => Fault::from(error),
-                    other => Fault::content(format!("{other:?}")),
-                });
-            if !found.map_err(|fault| fault.at(format_args!("line {start}")))? {
+            let found = self.reader.read_record(&mut self.record).map_err(|error| match error.into_kind() {
+                csv::ErrorKind::Utf8 { .. } => {
+                    Fault::content(NOT_UTF_8).at(format_args!("line {}", self.line()))
+                }
+                csv::ErrorKind::Io(error) => Fault::from(error).at(format_args!("line {start}")),
+                other => Fault::content(format!("line {start}: {other:?}")),
+            });
+            if !found? {
                 return Ok(false);
             }
             // Every line ends in a line break, so only an open quote makes a record run to the end.
@@ -69,19 +71,19 @@ impl Records {
                     "line {start}: a quote is never closed; close it, double it, or use --no-quotes"
                 )));
             }
-            self.has_long_cells |=
-                self.line() > start && self.record.as_slice().contains(&self.reader.get_ref().line_end);
+            let line_end = char::from(self.reader.get_ref().line_end);
+            self.has_long_cells |= self.line() > start && self.record.as_slice().contains(line_end);
             if let Some(spare) = &mut self.spare {
                 spare.clear();
                 let cells = || self.record.iter().filter(|cell| !cell.is_empty());
                 // The `#` that `numpy.savetxt` puts before its header is not a cell. Before floats, it is a word.
                 let is_word = || {
-                    cells().skip(1).all(|cell| Notation::PLAIN.parse(&text(cell)).is_some())
-                        && self.record.as_slice().contains(&b'.')
+                    cells().skip(1).all(|cell| Notation::PLAIN.parse(cell).is_some())
+                        && self.record.as_slice().contains('.')
                 };
                 let mut cells = cells().peekable();
-                if cells.next_if(|cell| matches!(**cell, [b'#']) && !is_word()).is_some() {
-                    spare.push_field(&[&b"# "[..], cells.next().unwrap_or_default()].concat());
+                if cells.next_if(|cell| *cell == "#" && !is_word()).is_some() {
+                    spare.push_field(&["# ", cells.next().unwrap_or_default()].concat());
                 }
                 spare.extend(cells);
                 std::mem::swap(spare, &mut self.record);
@@ -90,7 +92,7 @@ impl Records {
                 return Ok(true);
             }
             // Delimiters alone, or `""` in a table of one column, unlike a line of spaces.
-            if self.is_sheet || self.record.len() > 1 || self.record.get(0).is_some_and(<[u8]>::is_empty) {
+            if self.is_sheet || self.record.len() > 1 || self.record.get(0).is_some_and(str::is_empty) {
                 let (count, line) = self.empty_rows;
                 self.empty_rows = (count + 1, if count == 0 { self.line() } else { line });
             }

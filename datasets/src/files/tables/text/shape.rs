@@ -1,12 +1,10 @@
 //! Locates the data rows of a CSV file. Vectors, texts and copies all use this, so their row numbers agree.
 
-use std::borrow::Cow;
-
-use csv::ByteRecord;
+use csv::StringRecord;
 
 use super::cell::Cell;
-use super::decode::{recoded, text};
 use super::records::{Records, stray_quote};
+use super::totals::Candidate;
 use crate::files::cells::field::{Field, Scalar};
 use crate::files::error::Fault;
 use crate::files::rows::matrix::TOTAL;
@@ -52,29 +50,36 @@ impl Shape {
         &self,
         source: &Source,
         warnings: &mut Vec<String>,
-        mut take: impl FnMut(Option<&ByteRecord>, u64) -> Result<(), Fault>,
+        mut take: impl FnMut(Option<&StringRecord>, u64) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        let mut records = Records::open(source, self.delimiter)?;
-        for _ in 0..self.skip {
-            records.advance()?;
-        }
-        let (mut skipped, mut last_line) = (None, None);
-        while records.advance()? {
+        let mut records = self.open_rows(source)?;
+        let mut skipped = None;
+        // Each record waits for the next, since the last may be a total.
+        let mut waiting = None;
+        loop {
+            let advanced = records.advance();
+            if let Some(line) = waiting {
+                let record = &records.previous;
+                let is_total =
+                    matches!(advanced, Ok(false)) && self.is_total(source, record, line, warnings)?;
+                if !is_total && !self.is_comment(record) {
+                    take(Some(record), line)?;
+                }
+            }
+            if !advanced? {
+                break;
+            }
+
             match records.empty_rows {
                 (0, _) => {}
                 // Without a header, nothing says that the table has begun.
-                _ if last_line.is_none() && !self.has_header => {}
+                _ if waiting.is_none() && !self.has_header => {}
                 (count, line) if self.has_empty_rows => {
                     (line..).take(count).try_for_each(|line| take(None, line))?
                 }
                 (count, line) => skipped.get_or_insert((0, line)).0 += count,
             }
-            last_line = Some(records.line());
-            let record = &records.record;
-            let is_numeric = |cell: &[u8]| Cell::of(text(cell).trim()).is_numeric();
-            if !(self.has_comments && record[0].starts_with(b"# ") && !record.iter().any(is_numeric)) {
-                take(Some(record), records.line())?;
-            }
+            waiting = Some(records.line());
         }
         // The last rows of a sheet may hold nothing but formulas without results.
         if let Some(sheet) = &source.sheet {
@@ -85,9 +90,6 @@ impl Shape {
                 count => skipped.get_or_insert((0, line)).0 += count,
             }
         }
-        warnings.extend(
-            last_line.filter(|_| is_total(&records.previous)).map(|line| format!("line {line} {TOTAL}")),
-        );
         if let Some((count, line)) = skipped {
             warnings.push(format!(
                 "rows of empty cells are skipped ({count} in all, the first on line {line}); row numbers do not \
@@ -106,6 +108,45 @@ impl Shape {
         Ok(())
     }
 
+    fn open_rows(&self, source: &Source) -> Result<Records, Fault> {
+        let mut records = Records::open(source, self.delimiter)?;
+        for _ in 0..self.skip {
+            records.advance()?;
+        }
+        Ok(records)
+    }
+
+    fn is_comment(&self, record: &StringRecord) -> bool {
+        self.has_comments
+            && record[0].starts_with("# ")
+            && !record.iter().any(|cell| Cell::of(cell.trim()).is_numeric())
+    }
+
+    /// Whether the last record, on this line, is a total. Only a file in which it has such a label is read again.
+    fn is_total(
+        &self,
+        source: &Source,
+        last: &StringRecord,
+        line: u64,
+        warnings: &mut Vec<String>,
+    ) -> Result<bool, Fault> {
+        let Some(mut candidate) = Candidate::of(last) else { return Ok(false) };
+        let mut records = self.open_rows(source)?;
+        while candidate.has_numbers() && records.advance()? && records.line() < line {
+            candidate.add(&records.record);
+        }
+
+        let is_total = candidate.is_total();
+        if is_total {
+            warnings.push(format!(
+                "line {line} holds the totals of the rows above and is left out; if it is a row, move it up"
+            ));
+        } else if candidate.is_plain {
+            warnings.push(format!("line {line} {TOTAL}"));
+        }
+        Ok(is_total)
+    }
+
     /// Warnings about the names that differ from the cells of the header.
     pub(crate) fn changed_names(&self, source: &Source) -> Result<Vec<String>, Fault> {
         let mut records = Records::open(source, self.delimiter)?;
@@ -113,7 +154,7 @@ impl Shape {
         let mut padded = Vec::new();
         for _ in 0..self.skip {
             records.advance()?;
-            for (name, cell) in self.names.iter().map(String::as_str).zip(records.record.iter().map(text)) {
+            for (name, cell) in self.names.iter().map(String::as_str).zip(&records.record) {
                 if cell.trim() == name && cell != name {
                     padded.push(name);
                 } else if cell.trim().strip_prefix("# ") == Some(name) {
@@ -134,7 +175,7 @@ impl Shape {
     }
 
     /// Whether a record has a cell beyond the last column.
-    pub(super) fn is_too_wide(&self, record: &ByteRecord) -> bool {
+    pub(super) fn is_too_wide(&self, record: &StringRecord) -> bool {
         record.len() > self.names.len()
             && record.iter().skip(self.names.len()).any(|cell| !cell.trim_ascii().is_empty())
     }
@@ -147,7 +188,7 @@ impl Shape {
         warnings: &mut Vec<String>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
-        let (mut is_recoded, mut fields) = (false, Vec::new());
+        let mut fields = Vec::new();
         self.for_each_row(source, warnings, |record, line| {
             if let Some(record) = record.filter(|record| self.is_too_wide(record) || record.len() < self.width) {
                 return Err(Fault::content(format!(
@@ -163,15 +204,12 @@ impl Shape {
                 return visit(&mut fields);
             }
             for &at in wanted {
-                let cell = text(record.and_then(|record| record.get(at)).unwrap_or_default());
-                is_recoded |= matches!(cell, Cow::Owned(_));
-                let is_text = !cell.is_empty() && (purpose != Purpose::Typed || self.may_have_thousands(&cell));
-                fields.push(if is_text { Field::new(Scalar::Text, cell) } else { Field::of_csv(cell.into_owned()) });
+                let cell = record.and_then(|record| record.get(at)).unwrap_or_default();
+                let is_text = !cell.is_empty() && (purpose != Purpose::Typed || self.may_have_thousands(cell));
+                fields.push(if is_text { Field::new(Scalar::Text, cell) } else { Field::of_csv(cell.to_owned()) });
             }
             visit(&mut fields)
-        })?;
-        warnings.extend(is_recoded.then(|| recoded("the file", "is")));
-        Ok(())
+        })
     }
 
     /// Where semicolons are usual, `1.234` is a thousand times more.
@@ -181,15 +219,4 @@ impl Shape {
                 fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with('0')
             })
     }
-}
-
-/// Whether the first text of a record is a label such as `Total` or `Grand total:`.
-fn is_total(record: &ByteRecord) -> bool {
-    let Some(label) = record.iter().map(text).find(|cell| Cell::of(cell.trim()) == Cell::Text) else {
-        return false;
-    };
-    let label = label.to_lowercase();
-    let label = label.trim_matches(|c: char| !c.is_alphanumeric()).trim_start_matches("grand ");
-    ["total", "totals", "subtotal", "sum", "totale", "totaal", "summe", "gesamt", "итого", "合計", "合计"]
-        .contains(&label)
 }

@@ -1,14 +1,14 @@
 //! Reads texts from CSV and from plain lines. There are no numbers to show where the header ends, so it is recognised
 //! by the column names in the options.
 
-use std::borrow::Cow;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 
 use super::cell::excerpt;
 use super::csv_file::sample;
 use super::csv_layout::{Record, has_row_names};
-use super::decode::{copy_byte_order_mark, recoded};
+use super::decode::copy_byte_order_mark;
+use super::delimiter;
 use super::jsonl::each_decoded_line;
 use super::shape::{Shape, detect_quoting};
 use crate::files::cells::field::{Field, Scalar};
@@ -25,21 +25,12 @@ const HEADER_RECORDS: usize = 50;
 const WRITE_BYTES: usize = 256 << 10;
 
 /// Blank lines are rows too, so that row numbers follow line numbers. Each row has the text `copies` times.
-pub(crate) fn scan_lines(
-    source: &Source,
-    copies: usize,
-    warnings: &mut Vec<String>,
-    visit: &mut Visit<'_>,
-) -> Result<(), Fault> {
-    let mut is_recoded = false;
+pub(crate) fn scan_lines(source: &Source, copies: usize, visit: &mut Visit<'_>) -> Result<(), Fault> {
     let mut fields = vec![Field::default(); copies];
     each_decoded_line(source, ONE_A_LINE, |line| {
-        is_recoded |= matches!(line, Cow::Owned(_));
-        fields.fill_with(|| Field::new(Scalar::Text, without_line_end(&line)));
+        fields.fill_with(|| Field::new(Scalar::Text, without_line_end(line)));
         visit(&mut fields).map(|()| true)
-    })?;
-    warnings.extend(is_recoded.then(|| recoded("the file", "is")));
-    Ok(())
+    })
 }
 
 /// Copies lines as UTF-8. In JSON Lines, a blank line is no row.
@@ -56,7 +47,7 @@ pub(crate) fn copy_lines(
     for source in sources {
         each_decoded_line(source, ONE_A_LINE, |line| {
             if !(is_json && line.trim().is_empty()) && keep() {
-                file.write_all(without_line_end(&line).as_bytes())?;
+                file.write_all(without_line_end(line).as_bytes())?;
                 file.write_all(b"\n")?;
             }
             Ok(true)
@@ -79,19 +70,9 @@ pub(crate) fn find_header(
     options: &TextOptions,
     warnings: &mut Vec<String>,
 ) -> Result<Shape, Fault> {
-    // Under a wrong delimiter a quote may open that never closes, so only the chosen one may fail.
-    let rank = |&delimiter: &u8| {
-        let plain = |_| sample(&Source::without_quotes(source), delimiter, HEADER_BYTES);
-        match sample(source, delimiter, HEADER_BYTES).or_else(plain) {
-            Ok(records) => {
-                header(&records, options).map(|(at, has_names)| (has_names, records[at].texts.len()))
-            }
-            // Only the right delimiter gives that many cells.
-            Err(fault) => fault.is_shortage().then_some((true, usize::MAX)),
-        }
-    };
-    let delimiter =
-        source.delimiter().or_else(|| delimiters.iter().copied().max_by_key(rank)).unwrap_or(b',');
+    let delimiter = delimiter::find(source, delimiters, |_, records| {
+        header(records, options).map(|(at, has_names)| (has_names, records[at].texts.len()))
+    });
     detect_quoting(source, delimiter, warnings)?;
     let records = sample(source, delimiter, HEADER_BYTES)?;
     let (at, _) = header(&records, options).ok_or_else(|| Fault::content(NO_ROWS))?;

@@ -262,6 +262,8 @@ fn read_queries(
     };
     let mut plain = ReadOptions::default();
     plain.skip_missing = of_rows.skip_missing;
+    // Only numbers are read from the queries, so the wrong encoding cannot garble them.
+    plain.dialect.encoding.clone_from(&of_rows.dialect.encoding);
     let mut named = plain.clone();
     named.column.clone_from(&of_rows.column);
     let loaded = match with(named) {
