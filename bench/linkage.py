@@ -17,6 +17,7 @@ THRESHOLDS = (0.3, 0.4, 0.5, 0.6, 0.7, 0.8)
 CASES = {
     "pairs": [],
     "`--groups`": ["--groups"],
+    "`--groups --linkage single`": ["--groups", "--linkage", "single"],
     "`--groups --linkage average`": ["--groups", "--linkage", "average"],
 }
 

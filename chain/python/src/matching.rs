@@ -4,8 +4,8 @@ use numpy::IntoPyArray;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::tasks::{
-    self, Block, DuplicateOptions, LargestGroup, Linkage, Links, Outcome, PairOptions, RowMetric,
-    SearchOptions, Tables, blocks,
+    self, Block, DuplicateOptions, Linkage, Links, Outcome, PairOptions, RowMetric, SearchOptions, Tables,
+    blocks,
 };
 use tensor_datasets::text_warnings;
 use tensor_kernels::{Kernels, ScoredPair, Threshold};
@@ -197,20 +197,11 @@ pub(crate) fn duplicates<'py>(
         }
         warnings.extend(warning);
 
-        let of_chains = || {
-            let remedy = "all but one are dropped; without chains, each dropped row is close to a kept one";
-            LargestGroup::of(&found).warning(
-                rows,
-                &task_options.pairs,
-                &|row| quote(row, &text_columns),
-                remedy,
-            )
-        };
         let of_passage = || {
             text_columns.first()?;
             found.shared_passage_warning(rows, &|row| cells(row).join(" | "))
         };
-        warnings.extend(options.chains.then(of_chains).flatten().or_else(of_passage));
+        warnings.extend(of_passage());
 
         let (removed, kept): (Vec<i64>, Vec<i64>) =
             found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();
@@ -230,45 +221,40 @@ pub(crate) fn duplicates<'py>(
     Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings, recall))
 }
 
-/// The lowest row of each row's group, the warning if there is one, and the recall. It quotes the `text_columns`.
+/// The lowest row of each row's group, and the recall.
 #[pyfunction]
 pub(crate) fn groups<'py>(
     py: Python<'py>,
     engine: &Engine,
     rows: PyRows<'py>,
     options: DedupeOptions,
-    is_average: bool,
+    linkage: &str,
     keys: Option<Vec<PyBackedStr>>,
-    text_columns: Vec<Vec<PyBackedStr>>,
-) -> Result<(Array<'py, i64>, Option<String>, Option<PyReport>)> {
+) -> Result<(Array<'py, i64>, Option<PyReport>)> {
     let rows = rows.borrow()?;
     let task_options = options.of_task()?;
     let pairs = &task_options.pairs;
 
-    let (labels, warning, recall) = engine.run_any(py, rows.work_with(&rows), |kernels| {
+    let (labels, recall) = engine.run_any(py, rows.work_with(&rows), |kernels| {
         let table = rows.table()?;
         let rows = table.view();
         let blocks = matchable_blocks(rows.rows(), keys.as_deref(), &options.unmatchable)?;
 
-        let mut warning = None;
-        let found = if is_average {
-            tasks::groups(kernels, &PythonFrontend, rows, &blocks, pairs, Linkage::Average)?
-        } else {
+        let by = |linkage| tasks::groups(kernels, &PythonFrontend, rows, &blocks, pairs, linkage);
+        let found = match linkage {
             // No pairs are counted here, so the components are those of `dedupe`.
-            let found = tasks::duplicates(kernels, &PythonFrontend, rows, Some(&blocks), &task_options)?;
-            let remedy = "linkage='average' keeps such rows apart";
-            let describe = |row| quote(row, &text_columns);
-            warning = LargestGroup::of(&found.duplicates).warning(rows, pairs, &describe, remedy);
-            found
+            "single" => tasks::duplicates(kernels, &PythonFrontend, rows, Some(&blocks), &task_options)?,
+            "average" => by(Linkage::Average)?,
+            _ => by(Linkage::Third)?,
         };
 
         let mut labels = Vec::from_iter((0..).take(rows.rows()));
         for (row, lowest) in found.duplicates.removed() {
             labels[row] = i64::from(lowest as u32);
         }
-        Ok(((labels, warning, found.outcome.recall.map(PyReport::from)), found.outcome.info))
+        Ok(((labels, found.outcome.recall.map(PyReport::from)), found.outcome.info))
     })?;
-    Ok((labels.into_pyarray(py), warning, recall))
+    Ok((labels.into_pyarray(py), recall))
 }
 
 /// The rows with equal `keys`, or else all, without the `unmatchable` ones.
@@ -277,13 +263,4 @@ fn matchable_blocks(rows: usize, keys: Option<&[PyBackedStr]>, unmatchable: &[us
     let mut blocks = keys.map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?;
     blocks.iter_mut().for_each(|block| block.remove(unmatchable, &[]));
     Ok(blocks)
-}
-
-/// A row as a warning names it: its number, and the start of its text if it has one.
-fn quote(row: usize, text_columns: &[Vec<PyBackedStr>]) -> String {
-    if text_columns.is_empty() {
-        return format!("row {row}");
-    }
-    let cells = Vec::from_iter(text_columns.iter().map(|column| &*column[row]));
-    format!("row {row} ({})", text_warnings::quoted(&cells.join(" | ")))
 }

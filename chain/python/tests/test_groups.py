@@ -1,10 +1,9 @@
-"""Groups by single and average linkage, against SciPy's, and the warning about chains."""
+"""Groups by the rule of a third, and by single and average linkage against SciPy's."""
 
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-import pandas as pd
 import pytest
 from scipy.cluster import hierarchy
 from tables import run
@@ -25,7 +24,6 @@ def blobs_with_copies(seed: int) -> Any:
     return rows[rng.integers(150, size=400)].astype(np.float32)
 
 
-@pytest.mark.filterwarnings("ignore:data. the largest group")
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("linkage", ["single", "average"])
 @pytest.mark.parametrize(("metric", "threshold", "distance"), [("l2", 1.5, 1.5), ("cosine", 0.75, 0.25)])
@@ -38,12 +36,13 @@ def test_the_groups_are_scipys(seed: int, linkage: str, metric: str, threshold: 
         assert list(tc.groups(rows, threshold, metric=metric, linkage=linkage, threads=threads).labels) == expected
 
 
-def test_the_command_gives_the_same_groups_and_counts_all_pairs(tmp_path: Path) -> None:
+@pytest.mark.parametrize("linkage", ["third", "single", "average"])
+def test_the_command_gives_the_same_groups_and_counts_all_pairs(linkage: str, tmp_path: Path) -> None:
     rows = blobs_with_copies(0)
     np.save(tmp_path / "a.npy", rows)
-    found = tc.groups(rows, 0.75, linkage="average")
+    found = tc.groups(rows, 0.75, linkage=linkage)
 
-    answer = run(tmp_path, "pairs a.npy --threshold 0.75 --groups --linkage average")
+    answer = run(tmp_path, f"pairs a.npy --threshold 0.75 --groups --linkage {linkage}")
     labels = np.arange(len(rows))
     for member in answer["results"]:
         labels[member["row"]] = member["group"]
@@ -57,30 +56,32 @@ def test_a_tie_goes_to_the_lowest_rows() -> None:
 
 
 @pytest.mark.filterwarnings("ignore")
-def test_many_equal_texts_are_one_group_in_each_block_and_empty_ones_are_none() -> None:
+@pytest.mark.parametrize("linkage", ["third", "average"])
+def test_many_equal_texts_are_one_group_in_each_block_and_empty_ones_are_none(linkage: str) -> None:
     texts = ["Acme Trading"] * 100_000 + [""] * 4
-    found = tc.groups(texts, 1, linkage="average", block=np.arange(len(texts)) % 2)
+    found = tc.groups(texts, 1, linkage=linkage, block=np.arange(len(texts)) % 2)
     assert found.labels.tolist() == [0, 1] * 50_000 + list(range(100_000, 100_004))
     assert (found.count, found.largest) == (2, 50_000)
 
 
-def test_a_long_chain_gets_a_warning_that_names_the_remedy(tmp_path: Path) -> None:
-    described = "the largest group has 100 rows, but about 2 % of its pairs .* row 0 and row 99; "
-    with pytest.warns(UserWarning, match=described + "linkage='average'"):
-        assert tc.groups(LINE, 1, metric="l2").largest == 100
-    with pytest.warns(UserWarning, match=described + ".*without chains"):
-        tc.dedupe(LINE, 1, metric="l2", chains=True)
+@pytest.mark.parametrize(
+    ("metric", "threshold"), [("cosine", 0.9), ("dot", 9), ("jaccard", 0.8), ("l2", 1.5), ("hamming", 2)]
+)
+def test_a_long_chain_is_no_group_by_default(metric: str, threshold: float, tmp_path: Path) -> None:
+    # Each row is a pair with the next one only.
+    rows = sum(np.eye(100, 110, shift, dtype=np.float32) for shift in range(10))
+    assert tc.groups(rows, threshold, metric=metric, linkage="single").largest == 100
+    assert tc.groups(rows, threshold, metric=metric).labels.tolist() == [row // 4 * 4 for row in range(100)]
 
-    pd.DataFrame({"x": LINE[:, 0] / 2}).to_csv(tmp_path / "a.csv", index=False)
-    flags = "a.csv --metric l2 --threshold 0.5"
-    assert "--linkage average" in str(run(tmp_path, f"pairs {flags} --groups")["warnings"])
-    assert "without --chains" in str(run(tmp_path, f"dedupe {flags} --chains --out b.csv")["warnings"])
-    assert "largest" not in str(run(tmp_path, f"pairs {flags} --groups --linkage average")["warnings"])
+    np.save(tmp_path / "a.npy", rows)
+    answer = run(tmp_path, f"pairs a.npy --metric {metric} --threshold {threshold} --groups")
+    assert (answer["groups"], answer["largest_group"]) == (25, 4)
 
 
-@pytest.mark.filterwarnings("error")
-def test_a_tight_group_gets_no_warning() -> None:
-    assert tc.groups(LINE, 50, metric="l2").largest == 100
+def test_many_equal_rows_are_one_group_by_the_dot_product() -> None:
+    rows = np.repeat([[2, 0], [0, 0.5]], 100_000, axis=0)
+    found = tc.groups(rows, 1, metric="dot")
+    assert (found.count, found.largest) == (1, 100_000)
 
 
 def test_an_unknown_linkage_is_refused() -> None:

@@ -9,7 +9,7 @@
 //! | [`search()`] | the nearest rows of each query, or each row's nearest other rows |
 //! | [`pairs()`] | all pairs of rows within a threshold |
 //! | [`duplicates()`] | the rows to drop, or the groups that pairs connect |
-//! | [`groups()`] | groups by single or average linkage |
+//! | [`groups()`] | groups by the rule of a third, or by single or average linkage |
 //! | [`kmeans()`] | clusters |
 //! | [`dbscan()`] | clusters by density, and the rows that are in none |
 //! | [`corpus`] | the duplicates among texts that need not fit in memory, or their pairs with a few others |
@@ -43,7 +43,7 @@ pub use duplicates::{
 };
 pub use fixed_point::coarse_column;
 pub use frontend::{Frontend, SearchStages};
-pub use groups::{LargestGroup, Linkage, groups};
+pub use groups::{Linkage, groups};
 pub use kmeans::{Clustering, kmeans};
 pub use metric::RowMetric;
 pub use pairs::{Links, PairOptions, pairs};

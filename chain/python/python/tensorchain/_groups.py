@@ -13,7 +13,7 @@ from ._bits import check_any_metric
 from ._cells import Column
 from ._compared import Reading, default_metric
 from ._engine import engine, reporting_to
-from ._inputs import Matrix, choice, warn
+from ._inputs import Matrix, choice
 from ._progress import Progress, part, reporting
 from ._recall import recall_target
 from ._texts import as_keys
@@ -41,7 +41,7 @@ def groups(
     data: Column | Matrix,
     threshold: float,
     *,
-    linkage: str = "single",
+    linkage: str = "third",
     metric: str | None = None,
     packed: bool = False,
     weights: Sequence[float] | None = None,
@@ -60,20 +60,19 @@ def groups(
 
     Args:
         data: As for `dedupe`, and so are the arguments that are not listed here.
-        threshold: The least score at which two groups become one, or the largest distance.
-        linkage: With ``single``, one pair within `threshold` unites two groups, which gives the connected components.
-            With ``average``, the mean score of all pairs between them must be within it, and the groups with the best
-            mean are united first. Use that for records, where a few wrong pairs would chain many people together. It
-            holds all pairs within `threshold` in memory.
+        threshold: The least score of a pair, or its largest distance.
+        linkage: When two groups become one. With ``third``, a third of all pairs between them must be within
+            `threshold`, and with ``average`` their mean score. Both take the best first, and hold pairs in memory.
+            With ``single``, one pair suffices, which gives the connected components.
 
     >>> import tensorchain as tc
-    >>> points = [[0], [1], [3], [9]]
+    >>> points = [[0], [1], [3], [4], [9]]
     >>> tc.groups(points, 2, metric="l2").labels.tolist()
-    [0, 0, 0, 3]
-    >>> tc.groups(points, 2, metric="l2", linkage="average").labels.tolist()
-    [0, 0, 2, 3]
+    [0, 0, 2, 2, 4]
+    >>> tc.groups(points, 2, metric="l2", linkage="single").labels.tolist()
+    [0, 0, 0, 0, 4]
     """
-    is_average = choice("linkage", linkage, ("single", "average")) == "average"
+    linkage = choice("linkage", linkage, ("third", "single", "average"))
     metric = check_any_metric(default_metric(terms, shingles) if metric is None else metric, packed)
     target = recall_target(recall, seed)
     pool = engine(threads, device)
@@ -85,9 +84,7 @@ def groups(
         keys = None if block is None else as_keys(block, None, [compared.rows])[0]
 
         pool = reporting_to(pool, part(report, compared.share, 1.0))
-        labels, note, reached = _native.groups(pool, compared.rows, options, is_average, keys, compared.text_columns)
-        if note is not None:
-            warn(f"data: {note}")
+        labels, reached = _native.groups(pool, compared.rows, options, linkage, keys)
 
     sizes = np.bincount(labels)
     sizes = sizes[sizes > 1]

@@ -195,7 +195,7 @@ fn kmeans_keeps_the_old_centroids_if_the_result_cannot_be_written() {
 }
 
 #[test]
-fn pairs_appear_once_and_groups_are_transitive() {
+fn pairs_appear_once_and_form_groups() {
     let dir = Workdir::new();
     dir.matrix("line", &[[12.0], [1.0], [50.0], [10.0], [11.0], [1.0]]);
     dir.matrix("other", &[[49.0], [13.0]]);

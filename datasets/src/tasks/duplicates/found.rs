@@ -269,7 +269,7 @@ fn is_crowded<J: Joiner>(joiner: &mut J, some: &[u32]) -> Result<bool, J::Error>
 }
 
 /// One row from each stretch of so many, at an offset that no period in the file follows.
-pub(in crate::tasks) fn spread_sample(rows: &[u32], stretch: usize) -> Vec<u32> {
+pub(super) fn spread_sample(rows: &[u32], stretch: usize) -> Vec<u32> {
     let pick = |rows: &[u32]| rows[(xxh3_64(&rows[0].to_le_bytes()) % rows.len() as u64) as usize];
     rows.chunks(stretch).map(pick).collect()
 }

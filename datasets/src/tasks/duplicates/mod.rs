@@ -18,7 +18,6 @@ use tensor_kernels::internal::batched::{RowBuffer, Store, find_copies};
 use tensor_kernels::{Kernels, SearchRows};
 
 pub use self::found::Duplicates;
-pub(super) use self::found::spread_sample;
 use self::joiner::{Access, BatchedRows, BlockJoiner, failure};
 use self::local_store::LocalStore;
 pub use self::local_store::{Limits, least_working_memory};

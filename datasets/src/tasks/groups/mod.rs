@@ -1,15 +1,14 @@
 //! The task of dividing rows into groups of similar ones.
 //!
-//! Single linkage gives the connected components, which are the chains of `duplicates`. `average` linkage keeps a few
-//! stray pairs from joining different groups, and `largest` shows where they have done so.
+//! Single linkage gives the connected components, which are the chains of `duplicates`. The rule of a `third` and
+//! `average` linkage keep a few stray pairs from joining different groups.
 
 mod average;
-mod largest;
+mod third;
 
 use tensor_kernels::{KernelError, Kernels, ScoredPair, SparseMetric, Threads};
 
 use self::average::Agglomeration;
-pub use self::largest::LargestGroup;
 use super::duplicates::{DuplicateOptions, Duplicates, FoundDuplicates, duplicates, score};
 use super::frontend::Frontend;
 use super::pairs::{PairOptions, pairs};
@@ -21,9 +20,13 @@ const JOINING_SHARE: f64 = 0.6;
 const COMPARED_COPIES: usize = 2;
 
 /// When two groups become one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Linkage {
+    /// If a third of all pairs of their rows are within the threshold. The best pairs are tried first. A connected
+    /// component whose distinct rows have nine tenths of their pairs stays whole, and so do equal rows.
+    #[default]
+    Third,
     /// If any pair of their rows is within the threshold.
     Single,
     /// If the mean score of all pairs of their rows is. The groups with the best mean are merged first.
@@ -40,12 +43,18 @@ pub fn groups<F: Frontend>(
     linkage: Linkage,
 ) -> Result<FoundDuplicates, F::Error> {
     match linkage {
+        Linkage::Third => third::groups(kernels, frontend, rows, blocks, options),
         Linkage::Single => {
             let options = DuplicateOptions { chains: true, ..DuplicateOptions::new(*options) };
             duplicates(kernels, frontend, rows, Some(blocks), &options)
         }
         Linkage::Average => by_average(kernels, frontend, rows, blocks, options),
     }
+}
+
+/// A copy of the blocks, from which rows can be left out.
+fn first_rows_of(blocks: &[Block]) -> Vec<Block> {
+    blocks.iter().map(|block| Block { first: block.first.clone(), ..Block::default() }).collect()
 }
 
 fn by_average<F: Frontend>(
@@ -56,8 +65,7 @@ fn by_average<F: Frontend>(
     options: &PairOptions,
 ) -> Result<FoundDuplicates, F::Error> {
     let too_large = |error| frontend.too_large(error);
-    let mut compared =
-        Vec::from_iter(blocks.iter().map(|block| Block { first: block.first.clone(), ..Block::default() }));
+    let mut compared = first_rows_of(blocks);
     // Equal rows are merged first, so one can stand for many. By the dot product, another row may be nearer.
     let mut copies = Vec::new();
     if options.metric != SparseMetric::Dot.into() {

@@ -11,7 +11,7 @@ use tensor_datasets::files::{
     fits_in_memory, load_with,
 };
 use tensor_datasets::tasks::{RowsView, report};
-use tensor_datasets::{describe_shortage, random_access_warning, text_warnings};
+use tensor_datasets::{describe_shortage, random_access_warning};
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SearchRows, SparseBatch, Threads};
 
 use crate::config::Config;
@@ -298,12 +298,6 @@ impl Input {
     pub(super) fn label(&self, row: usize) -> String {
         let content = self.texts().map_or_else(|| self.values_of(row), |texts| texts[row].clone());
         report::label(self.number(row), self.ids().map(|ids| &*ids[row]), &content)
-    }
-
-    /// A row as a warning names it: its number, and the start of its text.
-    pub(super) fn quote(&self, row: usize) -> String {
-        let text = self.texts().map(|texts| format!(" ({})", text_warnings::quoted(&texts[row])));
-        format!("row {}{}", self.number(row), text.unwrap_or_default())
     }
 
     /// Named columns in the file's units. The components of an embedding tell a reader nothing.

@@ -53,11 +53,11 @@ pub enum FileCommand {
     /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
     ///
     /// The result has the columns left, right and score. Each pair appears once, sorted by left and then right. Memory
-    /// use does not depend on the number of pairs, except with --one-to-one, --linkage average or --recall.
+    /// use does not depend on the number of pairs, except with --one-to-one, --groups or --recall.
     #[command(after_help = "Examples:
   tensorchain pairs embeddings.npy --threshold 0.95 --out pairs.parquet
   tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
-  tensorchain pairs people.csv --text name,born,town --threshold 0.5 --groups --linkage average
+  tensorchain pairs people.csv --text name,born,town --threshold 0.5 --groups
   tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7
   tensorchain pairs shop.csv catalogue.csv --text name --threshold 0.3 --one-to-one --unmatched-left new.csv
   tensorchain pairs train/ test.jsonl --text body --shingles 8 --metric dot --threshold 5 --unmatched-left clean/")]

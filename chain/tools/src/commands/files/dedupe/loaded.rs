@@ -2,7 +2,7 @@
 
 use tensor_datasets::files::Extent;
 use tensor_datasets::tasks::corpus::{Corpus, CorpusError, NumberedCorpus};
-use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, FoundDuplicates, LargestGroup, Limits};
+use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, FoundDuplicates, Limits};
 use tensor_datasets::text_warnings;
 use tensor_kernels::{Control, Threshold};
 
@@ -188,15 +188,11 @@ fn compare(job: &Job<'_>, input: &Input, limits: &Limits, steps: &Steps<'_>) -> 
     drop(progress);
     let summary = comparison.conclude(&outcome);
 
-    let of_chains = || {
-        let remedy = "all but one are dropped; without --chains, each dropped row is close to a kept one";
-        LargestGroup::of(&duplicates).warning(input.view(), &options.pairs, &|row| input.quote(row), remedy)
-    };
     let of_passage = || {
         let texts = input.texts().filter(|_| !args.input.reads_sets())?;
         duplicates.shared_passage_warning(input.view(), &|row| texts[row].clone())
     };
-    input.add_warnings(config, args.chains.then(of_chains).flatten().or_else(of_passage));
+    input.add_warnings(config, of_passage());
     if let Some(texts) = &input.texts
         && !args.input.reads_sets()
         && !input.has_shingles()

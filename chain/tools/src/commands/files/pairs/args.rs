@@ -31,7 +31,7 @@ pub struct PairsArgs {
     /// that are in no group are left out.
     #[arg(long, conflicts_with = "second")]
     pub(super) groups: bool,
-    /// When two groups become one [default: single].
+    /// When two groups become one [default: third].
     #[arg(long, requires = "groups", conflicts_with = "second")]
     pub(super) linkage: Option<LinkageArg>,
     /// Link each row to at most one row of the other file. The best pairs are taken first, and a tie goes to the lower row.

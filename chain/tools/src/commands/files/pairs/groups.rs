@@ -5,7 +5,7 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::Serialize;
 use tensor_datasets::files::write::{Column, ColumnType};
-use tensor_datasets::tasks::{self, Block, Duplicates, LargestGroup, Linkage};
+use tensor_datasets::tasks::{self, Block, Duplicates, Linkage};
 
 use super::Job;
 use crate::commands::files::comparison::{Comparison, Summary};
@@ -21,9 +21,11 @@ const COLUMNS: [Column; 2] =
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum LinkageArg {
-    /// If any pair of their rows is within the threshold, which gives the connected components.
+    /// If a third of all pairs of their rows are within the threshold.
+    Third,
+    /// If any pair is, which gives the connected components.
     Single,
-    /// If the mean score of all their pairs is. Use this for records, such as people or products.
+    /// If the mean score of all their pairs is.
     Average,
 }
 
@@ -39,26 +41,22 @@ pub(super) fn run(
     let mut results = Results::new(config, out, &COLUMNS, &[side], &args.keep)?;
     let options = criteria.pair_options(args.threshold);
     let linkage = match args.linkage {
+        Some(LinkageArg::Third) | None => Linkage::Third,
+        Some(LinkageArg::Single) => Linkage::Single,
         Some(LinkageArg::Average) => Linkage::Average,
-        Some(LinkageArg::Single) | None => Linkage::Single,
     };
 
     let found = tasks::groups(&comparison.kernels, &comparison, input.view(), blocks, &options, linkage)?;
     let search = comparison.conclude(&found.outcome);
     let found = found.duplicates;
 
-    let largest = LargestGroup::of(&found);
-    if linkage == Linkage::Single {
-        let remedy = "--linkage average keeps such rows apart";
-        input.add_warnings(config, largest.warning(input.view(), &options, &|row| input.quote(row), remedy));
-    }
     if let Some(report) = report {
         write_report(&report, input, &found, criteria.metric, args.threshold)?;
         results.commit_last(report)?;
     }
 
-    let groups = list(input, &found, &mut results)?;
-    let summary = GroupSummary { search, pairs: found.pairs(), groups, largest_group: largest.size() as u64 };
+    let mut summary = GroupSummary { search, pairs: found.pairs(), groups: 0, largest_group: 0 };
+    list(input, &found, &mut results, &mut summary)?;
     results.finish(config, &[input], summary)
 }
 
@@ -81,19 +79,24 @@ impl fmt::Display for GroupSummary {
     }
 }
 
-/// Lists the rows of each group of two or more, by group and then by row. Returns the number of groups.
-fn list(input: &Input, found: &Duplicates, results: &mut Results<'_>) -> Result<u64, Failure> {
+/// Lists the rows of each group of two or more, by group and then by row. Counts them in the `summary`.
+fn list(
+    input: &Input,
+    found: &Duplicates,
+    results: &mut Results<'_>,
+    summary: &mut GroupSummary,
+) -> Result<(), Failure> {
     input.check_memory(16 * found.removed().count() as u64, "the groups")?;
     let mut members: Vec<(u32, u32)> =
         found.removed().map(|(row, group)| (group as u32, row as u32)).collect();
     members.sort_unstable();
-    let mut groups = 0;
     for members in members.chunk_by(|a, b| a.0 == b.0) {
         let group = members[0].0 as usize;
         for row in std::iter::once(group).chain(members.iter().map(|&(_, row)| row as usize)) {
             results.push(&[integer(row), integer(input.number(group))])?;
         }
-        groups += 1;
+        summary.groups += 1;
+        summary.largest_group = summary.largest_group.max(members.len() as u64 + 1);
     }
-    Ok(groups)
+    Ok(())
 }
