@@ -6,6 +6,7 @@ import contextlib
 import os
 import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import dask
@@ -15,6 +16,7 @@ from numpy.typing import NDArray
 
 from .. import _inputs
 from ._compute import client_of, compute
+from ._config import Setting
 from ._partitions import Partition
 
 RowList = NDArray[np.uint32]
@@ -28,7 +30,7 @@ _MAX_BATCH_BYTES = 1 << 30
 # A block with rows of more batches than this is split once, so that a worker which has spilled it reads it once.
 _MAX_TAKES = 3
 # The graph of a pass holds a few numbers for each row, and Dask would warn of its size.
-_CLUSTER_CONFIG = {"distributed.admin.large-graph-warning-threshold": "1 PB"}
+_LARGE_GRAPHS = Setting("distributed.admin.large-graph-warning-threshold", "1 PB")
 
 
 class StoredRows:
@@ -79,10 +81,13 @@ def computed_once(partitions: list[Partition], scheduler: Any) -> Iterator[Store
             parent = dask.config.get("temporary-directory", None)
             folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="tensorchain-", dir=parent))
             paths = [os.path.join(folder, f"{number}.npy") for number in range(len(blocks))]
+            # After an error the other tasks run on, while the folder is removed. So no task may create a file.
+            for path in paths:
+                Path(path).touch()
             layouts = compute(list(map(delayed(_save), blocks, paths)), scheduler, None)
             blocks = list(map(delayed(_load), paths))
         else:
-            stack.enter_context(dask.config.set(_CLUSTER_CONFIG))
+            stack.enter_context(_LARGE_GRAPHS.applied())
             blocks = client.persist(blocks)
             # A traceback would keep them alive.
             stack.callback(client.cancel, blocks)
@@ -123,7 +128,8 @@ def _layout(block: _inputs.Matrix) -> tuple[int, int]:
 
 def _save(block: _inputs.Matrix, path: str) -> tuple[int, int]:
     layout = _layout(block)
-    np.save(path, block)
+    with open(path, "r+b") as file:
+        np.save(file, block)
     return layout
 
 
