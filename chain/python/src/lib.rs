@@ -39,12 +39,14 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     kmeans::register(module)?;
     ledger::register(module)?;
-    module.add_class::<arrow::ArrowColumn>()?;
+    module.add_class::<arrow::ArrowTable>()?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<index::IdFilter>()?;
     module.add_class::<index::Index>()?;
     module.add_class::<spelling::ColumnType>()?;
     module.add_class::<text_index::TextIndex>()?;
+    module.add_function(wrap_pyfunction!(arrow::columns::choose_columns, module)?)?;
+    module.add_function(wrap_pyfunction!(arrow::columns::is_id_name, module)?)?;
     module.add_function(wrap_pyfunction!(arrow::read_arrow, module)?)?;
     module.add_function(wrap_pyfunction!(batched::duplicates_in_store, module)?)?;
     module.add_function(wrap_pyfunction!(batched::run_batch, module)?)?;

@@ -8,6 +8,13 @@ use tensor_datasets::files::CellType;
 #[pyclass(frozen)]
 pub(crate) struct ColumnType(CellType);
 
+impl ColumnType {
+    /// `None` for a column of strings, or without any value.
+    pub(crate) fn of(cell_type: CellType) -> Option<Self> {
+        (!matches!(cell_type, CellType::Text | CellType::Missing)).then_some(Self(cell_type))
+    }
+}
+
 #[pymethods]
 impl ColumnType {
     /// A cell from which [`spell`] gives this type again. Pickles hold it.

@@ -55,7 +55,7 @@ def test_a_folder_is_read_in_the_order_of_the_commands(tmp_path):
     assert len(tc.dask.dedupe([tmp_path / "in/part-3.parquet", tmp_path / "in/part-0.parquet"], 0.99).keep) == 200
     assert fractions == sorted(fractions)
     assert any(0 < fraction < 1 for fraction in fractions)
-    with pytest.raises(ValueError, match=r"column: got 'vector' for .* its columns of vectors are 'embedding'"):
+    with pytest.raises(TypeError, match=r"no column `vector`; the table has .*embedding"):
         tc.dask.dedupe(tmp_path / "in", 0.99, column="vector")
 
 

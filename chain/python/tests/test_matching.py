@@ -70,8 +70,7 @@ def test_vectors_are_dropped_by_kept_rows_or_by_chains():
     line = [[0], [1], [2], [9]]
     assert tc.dedupe(line, 1, metric="euclidean").removed.tolist() == [1]
     assert tc.dedupe(line, 1, metric="l2", chains=True).score.tolist() == [1, 2]
-    with pytest.raises(TypeError, match="expected a real number"):
-        tc.dedupe(pd.DataFrame({"id": ["a", "b"], "x": [0.5, 0.25]}), 0.9)
+    assert tc.dedupe(pd.DataFrame({"id": ["a", "b"], "x": [5, 6]}), 1, metric="l2").removed.tolist() == [1]
 
 
 @pytest.mark.parametrize(("metric", "threshold"), [("l2", 1.5), ("dot", 4), ("cosine", 0.00005), ("cosine", -0.1)])
@@ -121,7 +120,7 @@ def test_frames_are_matched_by_name(frame):
     for search in (tc.search, tc.dask.search, lambda _, *arguments: index.search(*arguments)):
         assert search(first, second, 1, "l2")[1].tolist() == [[0], [0]]
     assert tc.distances(first, second).diagonal().tolist() == [0, 0]
-    with pytest.warns(UserWarning, match="matched by position"):
+    with pytest.raises(ValueError, match="pass their array to match them by position"):
         tc.search(first, frame({"x": [1], "y": [2]}))
 
 
@@ -139,7 +138,7 @@ def test_coarse_rounding_is_reported_at_the_callers_line():
 def test_inputs_without_a_meaning_are_refused():
     with pytest.warns(UserWarning, match="no order"):
         tc.Index(1).add([[3], [1]], ids={30, 10})
-    with pytest.raises(TypeError, match="'day'"):
+    with pytest.warns(UserWarning, match=r"left out: day \(dates\)"):
         tc.distances(pl.DataFrame({"x": [0.5], "day": [datetime.date(2020, 1, 1)]}))
     with pytest.warns(UserWarning, match="at most 1"):
         tc.pairs([[1], [2]], threshold=80)

@@ -5,7 +5,7 @@
 use super::error::Fault;
 use super::rows::dense::squeeze;
 use super::rows::matrix::Labels;
-use super::{Arrays, Context};
+use super::{Arrays, Context, LoadError, Mode, ReadOptions};
 
 /// A list of at most this length, such as a bounding box, is not assumed to be the vector by its length alone.
 const SHORT_LIST: usize = 8;
@@ -13,8 +13,9 @@ const SHORT_LIST: usize = 8;
 const MAX_LISTED: usize = 12;
 
 /// What a column holds.
+#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// A list of numbers in each row; `len` is that of the first.
     Vector { integer: bool, len: usize },
     /// A number or a boolean in each row.
@@ -92,20 +93,7 @@ pub(crate) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
             .map(|name| find(&names, name, "--columns", "column"))
             .collect::<Result<_, _>>()?
     };
-    if let Some(&at) = components.iter().find(|&&at| is_vector(at) && components.len() > 1) {
-        return Err(Fault::usage(format!(
-            "--columns: column `{}` holds vectors; name it alone, with --column",
-            names[at]
-        )));
-    }
-    for &at in &components {
-        if let Kind::Other(what) = columns[at].kind {
-            return Err(Fault::usage(format!(
-                "column `{}` holds {what}, not numbers; name another",
-                names[at]
-            )));
-        }
-    }
+    check_components(columns, &components)?;
     context.source = Some(match *components {
         [only] => format!("column `{}`", names[only]),
         _ => format!("columns {}", list(components.iter().map(|&at| names[at]))),
@@ -116,6 +104,51 @@ pub(crate) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
     context.chosen = components.iter().map(|&at| columns[at].clone()).collect();
     context.id_column = id.map(|id| names[id].to_owned());
     Ok(Choice { is_vector: is_vector(components[0]), components, id, value })
+}
+
+/// Refuses columns that are neither one column of vectors nor all numbers.
+pub(crate) fn check_components(columns: &[Column], components: &[usize]) -> Result<(), Fault> {
+    let chosen = || components.iter().map(|&at| &columns[at]);
+    if components.len() > 1
+        && let Some(Column { name, .. }) = chosen().find(|column| matches!(column.kind, Kind::Vector { .. }))
+    {
+        return Err(Fault::usage(format!(
+            "--columns: column `{name}` holds vectors; name it alone, with --column"
+        )));
+    }
+    for Column { name, kind, .. } in chosen() {
+        if let Kind::Other(what) = kind {
+            return Err(Fault::usage(format!("column `{name}` holds {what}, not numbers; name another")));
+        }
+    }
+    Ok(())
+}
+
+/// The columns of a table in memory that hold its vectors.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Chosen {
+    /// One column of vectors, or one column for each component.
+    pub positions: Vec<usize>,
+    /// They name the columns that were left out.
+    pub warnings: Vec<String>,
+}
+
+impl Chosen {
+    /// Chooses as in a file. Errors begin with the name of the `table`.
+    pub fn among(table: &str, columns: Vec<(String, Kind)>) -> Result<Self, LoadError> {
+        let columns = Vec::from_iter(columns.into_iter().map(|(name, kind)| Column::new(name, kind)));
+        Self::of(&columns, None).map_err(|fault| LoadError { path: table.into(), fault })
+    }
+
+    /// Follows the rules, unless `column` names one. An only column was picked by the caller, whatever its name is.
+    pub(crate) fn of(columns: &[Column], column: Option<&str>) -> Result<Self, Fault> {
+        let only = if let [only] = columns { Some(&*only.name) } else { None };
+        let options = ReadOptions { column: column.or(only).map(str::to_owned), ..ReadOptions::default() };
+        let mut context = Context::new(&options, Mode::Load);
+        let positions = choose(columns, &mut context)?.components;
+        Ok(Self { positions, warnings: context.warnings })
+    }
 }
 
 /// The column of a later part that is the first part's `nth` component. Parts may order their columns differently.
@@ -254,7 +287,9 @@ fn words(name: &str) -> Vec<String> {
 }
 
 /// Whether a name is that of an id or a row number. `heat_index` is not.
-pub(crate) fn is_id(name: &str) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn is_id(name: &str) -> bool {
     let words = words(name);
     let whole = words.join(" ");
     matches!(&*whole, "" | "index" | "idx" | "key" | "row" | "row number" | "no" | "nr" | "level 0")

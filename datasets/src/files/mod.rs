@@ -36,6 +36,8 @@ pub use cells::gaps::Gaps;
 pub(crate) use cells::gaps::{Placeholders, Tally};
 pub use cells::id_spelling::IdSpelling;
 pub use cells::spelling::CellType;
+#[doc(hidden)]
+pub use columns::{Chosen, Kind as ColumnKind, is_id};
 use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
@@ -47,6 +49,8 @@ pub use reading::{Extent, Reading};
 pub use rows::bits::{BitLayout, BitRows};
 pub use rows::scaling::Scaling;
 pub use source::Dialect;
+#[doc(hidden)]
+pub use tables::columnar::{ArrowNumbers, ArrowTable};
 pub use tables::table::{Cells, Keys, Table};
 pub use texts::{TextOptions, Texts, load_texts};
 

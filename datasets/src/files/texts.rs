@@ -268,8 +268,11 @@ fn append(
     let has_two_spellings = matches!(found.format, "arrow" | "xlsx");
     let mut wanted = columns.clone();
     wanted.extend(id.filter(|_| has_two_spellings));
-    let stores_as_ids = options.as_stored && found.format == "parquet";
-    let purpose = Purpose::Texts(if stores_as_ids { 0 } else { wanted.len() });
+    let purpose = match (options.as_stored, found.format) {
+        (false, _) => Purpose::Texts(wanted.len()),
+        (true, "parquet") => Purpose::Stored(0),
+        (true, _) => Purpose::Stored(wanted.len()),
+    };
     wanted.extend(id);
 
     let Texts { texts, ids, warnings, gaps, types, has_nested, cell_lengths, .. } = found;

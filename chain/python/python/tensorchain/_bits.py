@@ -7,8 +7,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from ._frames import column_names
-from ._inputs import METRICS, Matrix, Rows, as_numbers, check_metric, comparable, in_order_of, is_sparse, read_sides
+from ._inputs import METRICS, Matrix, Rows, as_numbers, check_metric, comparable, is_sparse, read_sides
 
 _MAX_BITS = 2**25
 
@@ -57,7 +56,7 @@ def comparable_bits(
     if second is None:
         return left, left
 
-    right, right_array = as_bits(second[0], in_order_of(column_names(first[1]), *second), metric, packed, vector=vector)
+    right, right_array = as_bits(*second, metric, packed, vector=vector)
     if right_array.dtype != left_array.dtype:
         raise TypeError(f"{right.name}: got dtype {right_array.dtype}, expected {left_array.dtype} as in {left.name}")
 

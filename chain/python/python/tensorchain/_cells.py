@@ -1,4 +1,7 @@
-"""Takes the cells out of lists, arrays and data frames. The native module spells them, as it does those of files."""
+"""Takes the cells out of lists, arrays and data frames. The native module spells them, as it does those of files.
+
+Columns in Arrow's layout go to the readers of files as they are. Only Python's objects are converted here.
+"""
 
 from __future__ import annotations
 
@@ -13,26 +16,31 @@ from typing import Any, TypeAlias
 
 import numpy as np
 
-from . import _native
+from . import _arrow, _native
 from ._dlpack import from_dlpack
+from ._frames import frame_columns, is_table
 
 Column: TypeAlias = Any
 """A value for each row: a list, an array, or a pandas, Polars or Arrow column. A table gives several."""
 
+Spelled: TypeAlias = tuple[list[str], _native.ColumnType | None]
+"""The text of each cell, and the type of the column unless it holds strings."""
+
 _NARROW_FLOAT = re.compile(r"float(32|16|\b)", re.IGNORECASE)
-_POLARS_NANOSECONDS = re.compile(r"(Datetime|Duration)\(time_unit='ns'")
 _NANOSECONDS_PER_SECOND = 10**9
 _NUMBERS = (int, float, np.number, np.bool_)
 
 
-def columns_of(name: str, data: Column) -> list[list[Any]]:
-    if hasattr(type(data), "column_names"):
-        return [_to_list(column) for column in data.columns]
-    if hasattr(type(data), "iloc") and data.ndim == 2:
-        return [_to_list(column) for _, column in data.items()]
-    if hasattr(type(data), "get_columns"):
-        return [_to_list(column) for column in data.get_columns()]
-    return [values_of(name, data)]
+def spelled_columns(name: str, data: Column, are_sets: bool = False) -> list[Spelled]:
+    """One column, or each column of a table. A list of numbers is a text only in a column of sets."""
+    arrow = _arrow.view(name, data, splits_struct=False)
+    if arrow is not None:
+        if "vectors" in arrow.kinds and not are_sets:
+            raise TypeError(f"{name}: got lists of numbers, expected texts; for lists of tags or ids use terms='sets'")
+        return arrow.texts()
+    if is_table(data):
+        return [spelled for column in frame_columns(data) for spelled in spelled_columns(name, column, are_sets)]
+    return [_spell(name, values_of(name, data), are_sets)]
 
 
 def values_of(name: str, column: Column) -> list[Any]:
@@ -67,20 +75,19 @@ def has_words(value: Any) -> bool:
     return isinstance(value, (str, Mapping))
 
 
-def spell(name: str, values: list[Any]) -> tuple[list[str], _native.ColumnType | None]:
-    """The text of each value, and the type of the column unless it holds strings."""
+def _spell(name: str, values: list[Any], are_sets: bool) -> Spelled:
     texts = [value if isinstance(value, str) else "" for value in values if isinstance(value, str) or is_missing(value)]
     if len(texts) == len(values):
         return [text if text.isascii() else _well_formed(text) for text in texts], None
-    return _native.spell([_typed_text(name, value) for value in values])
+    cell = _typed_set if are_sets else _typed_text
+    return _native.spell([cell(name, value) for value in values])
 
 
-def spell_set(name: str, value: Any) -> Any:
-    """A collection as JSON, which the native module splits into its items. Any other value stays."""
-    if not isinstance(value, (list, tuple, AbstractSet, np.ndarray)):
-        return value
-    items, _ = spell(name, [item for item in value if isinstance(item, str) or not is_missing(item)])
-    return json.dumps(sorted(items), ensure_ascii=False)
+def _typed_set(name: str, value: Any) -> tuple[str, str]:
+    """A collection as JSON, which the native module splits into its items."""
+    if isinstance(value, AbstractSet):
+        return "nested", f"[{','.join(sorted(_as_json(name, item) for item in value))}]"
+    return ("nested", _as_json(name, value)) if _is_list(value) else _typed_text(name, value)
 
 
 def _is_list(value: Any) -> bool:
@@ -97,22 +104,14 @@ def _well_formed(text: str) -> str:
 
 
 def _to_list(column: Column) -> list[Any]:
-    convert = getattr(column, "to_pylist", None) or getattr(column, "to_list", None)
-    if convert is None:
+    if not hasattr(column, "to_list"):
         return list(column)
-
-    dtype = repr(column.dtype if hasattr(column, "dtype") else getattr(column, "type", None))
-    # Python's own times end at microseconds.
-    if _POLARS_NANOSECONDS.match(dtype):
-        return list(column.to_numpy())
-    values: list[Any] = convert()
-    return list(map(_narrowed, values)) if _NARROW_FLOAT.search(dtype) else values
+    values: list[Any] = column.to_list()
+    return list(map(_narrowed, values)) if _NARROW_FLOAT.search(repr(getattr(column, "dtype", None))) else values
 
 
 def _narrowed(value: Any) -> Any:
     """As a Python float, the float32 0.1 would be 0.10000000149011612."""
-    if isinstance(value, list):
-        return list(map(_narrowed, value))
     return np.float32(value) if isinstance(value, float) else value
 
 
@@ -145,7 +144,7 @@ def _typed_text(name: str, value: Any) -> tuple[str, str]:
 
 
 def _as_json(name: str, value: Any) -> str:
-    """Without spaces, and with the spelling of single values, as a list or a struct of a file is read."""
+    """As JSON Lines would hold it. The native module makes the canonical text of that."""
     if isinstance(value, Mapping):
         members = (f"{_as_json(name, str(key))}:{_as_json(name, member)}" for key, member in value.items())
         return f"{{{','.join(members)}}}"

@@ -12,11 +12,11 @@ from . import _native
 from ._bits import as_bits
 from ._cells import Column
 from ._engine import reporting_to
-from ._frames import read_once, refuse_vectors_among_columns
+from ._frames import components, read_once
 from ._inputs import Matrix, Rows, as_rows, threshold_text, warn_if_packed
 from ._mapped import is_mapped
 from ._progress import Report, part
-from ._texts import as_texts, holds_texts, text_rows, warn_of_numeric_columns
+from ._texts import as_texts, check_inferred_texts, holds_texts, text_rows
 
 # The usual share of turning texts into rows in the time of a call. Few texts share a shingle, so that join is quick.
 _TERMS_SHARE = 0.3
@@ -76,6 +76,7 @@ class Reading(NamedTuple):
             raise ValueError("fold_accents: got True, but data holds no texts")
         if self.split_numbers:
             raise ValueError("split_numbers: got True, but data holds no texts")
+        data = components("data", data)
         if self.packed or self.metric == "hamming":
             rows, _ = as_bits("data", data, self.metric, self.packed)
         else:
@@ -90,8 +91,7 @@ class Reading(NamedTuple):
         if self.metric == "hamming":
             raise ValueError("metric: got 'hamming', which compares rows of bits, not texts")
         if self.terms is None and self.shingles is None:
-            refuse_vectors_among_columns("data", data, ", or terms='sets' to compare lists of tags or ids")
-            warn_of_numeric_columns("data", data)
+            check_inferred_texts("data", data)
 
         terms = "trigrams" if self.terms is None else self.terms
         table = as_texts("data", data, terms)

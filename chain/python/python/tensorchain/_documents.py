@@ -13,7 +13,7 @@ import numpy as np
 
 from . import _native
 from ._dlpack import from_dlpack
-from ._frames import read_once
+from ._frames import components
 from ._inputs import Matrix, as_dense, integer
 from ._requests import check_json, receipt, request
 from ._transaction import Receipt, Transaction, as_vector, check_storable
@@ -110,7 +110,7 @@ class Collection:
     ) -> builtins.list[Receipt]:
         """Checks all documents, then writes them in as many blocks as it takes. Only each block is atomic."""
         names = _ids(ids)
-        vectors = read_once("vectors", vectors)
+        vectors = components("vectors", vectors)
         matrix = as_dense("vectors", vectors) if names else None
         columns: dict[str, Any] = {
             "vectors": [] if matrix is None else matrix.values,

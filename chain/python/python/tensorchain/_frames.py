@@ -1,15 +1,29 @@
-"""Finds the names and the vectors in tables, whichever library holds them."""
+"""Finds the names and the vectors in tables, whichever library holds them. Columns are chosen as those of a file are."""
 
 from __future__ import annotations
 
 import numbers
+from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from . import _arrow
+from . import _arrow, _native
 from ._dlpack import from_dlpack
+from ._warn import warn
+
+SAMPLE_ROWS = 100
+"""The first rows of a column, which show what its objects are."""
+
+
+@dataclass(frozen=True)
+class Components:
+    """The numbers of a table whose columns have been chosen."""
+
+    column_names: list[str]
+    values: NDArray[Any]
 
 
 def read_once(name: str, data: Any) -> Any:
@@ -17,18 +31,106 @@ def read_once(name: str, data: Any) -> Any:
     if type(data) is np.ndarray or data is None:
         return data
     if _arrow.is_stream(data):
-        return _arrow.read(name, data)
+        return _arrow.read_stream(name, data)
     if hasattr(type(data), "collect") and not hasattr(type(data), "__len__"):
         raise TypeError(f"{name}: got {type(data).__name__}, which has no rows yet; pass the result of its .collect()")
     return from_dlpack(name, data)
 
 
+def read_each(**arguments: Any) -> list[Any]:
+    """As `read_once`, for the arguments of one call. An object that is passed twice is read once."""
+    read: dict[int, Any] = {}
+    for name, data in arguments.items():
+        if id(data) not in read:
+            read[id(data)] = read_once(name, data)
+    return [read[id(data)] for data in arguments.values()]
+
+
+def is_table(data: Any) -> bool:
+    return not data.is_column if isinstance(data, _arrow.Table) else hasattr(type(data), "columns")
+
+
 def column_names(data: Any) -> list[str]:
     """The names of a table's columns, if they are distinct strings."""
-    if type(data) is np.ndarray:
+    if isinstance(data, Components):
+        return data.column_names
+    if type(data) is np.ndarray or not is_table(data):
         return []
-    names = list(getattr(data, "column_names" if hasattr(type(data), "column_names") else "columns", ()))
-    return names if all(isinstance(name, str) for name in names) and len(set(names)) == len(names) else []
+    return _if_distinct_strings(list(data.column_names if hasattr(type(data), "column_names") else data.columns))
+
+
+def select(table: Any, names: Sequence[str]) -> Any:
+    """Some of the `column_names` of a table."""
+    if not isinstance(table, (Components, _arrow.Table)):
+        return table.select(names) if hasattr(type(table), "column_names") else table[list(names)]
+
+    known = {name: at for at, name in enumerate(table.column_names)}
+    positions = [known[name] for name in names]
+    if isinstance(table, Components):
+        return Components(list(names), table.values[:, positions])
+    return table.select(positions)
+
+
+def column_kinds(name: str, table: Any) -> list[str]:
+    """What each column holds: ``number``, ``vectors``, or the name of something else."""
+    arrow = _arrow.view(name, table)
+    return arrow.kinds if arrow is not None else [kind for _, kind, _, _ in _described(table)]
+
+
+def components(name: str, data: Any, names: Sequence[str] = ()) -> Any:
+    """The `Components` of a table, or the array of an Arrow column. Anything else is only read.
+
+    Args:
+        names: The components of the rows that these are compared with. A table must have them, if it has names.
+    """
+    data = read_once(name, data)
+    if type(data) is np.ndarray:
+        return data
+    if _is_pandas(data) and data.ndim == 1 and len(names) > 1 and (own := _if_distinct_strings(list(data.index))):
+        if set(own) >= set(names):
+            return data[list(names)]
+        if np.ndim(data.iloc[0]) == 0:
+            check_names(name, own, names)
+
+    if len(names) > 1 and set(column_names(data)) >= set(names):
+        return every_column(name, data if column_names(data) == list(names) else select(data, names))
+    chosen = _chosen(name, data)
+    check_names(name, column_names(chosen), names)
+    return chosen
+
+
+def every_column(name: str, data: Any) -> Any:
+    """As `components`, but no column of a table is left out."""
+    arrow = _arrow.view(name, data)
+    if arrow is None:
+        return Components(column_names(data), _frame_values(name, data)) if is_table(data) else data
+    if not arrow.is_column:
+        return Components(column_names(arrow), _arrow.to_numpy(arrow))
+    if arrow.kinds == ["vectors"]:
+        return _arrow.to_numpy(arrow)
+    return _arrow.to_numpy(arrow)[:, 0] if arrow is data else data
+
+
+def chosen_positions(name: str, frame: Any) -> list[int]:
+    """The columns of a frame that hold the vectors. Warns of those that are left out."""
+    positions, notes = _native.choose_columns(name, _described(frame))
+    for note in notes:
+        warn(f"{name}: {note}")
+    return positions
+
+
+def check_names(name: str, own: Sequence[str], expected: Sequence[str]) -> None:
+    """Refuses components that could only be matched by position. Another number of them is refused later."""
+    if len(own) == len(expected) > 1 and list(own) != list(expected):
+        raise ValueError(
+            f"{name}: got the columns {list(own)!s:.200}, expected {list(expected)!s:.200}; rename them, or pass "
+            "their array to match them by position"
+        )
+
+
+def frame_columns(frame: Any) -> list[Any]:
+    """The columns of a pandas or Polars frame."""
+    return [column for _, column in frame.items()] if _is_pandas(frame) else list(frame.get_columns())
 
 
 def is_sequence(value: Any) -> bool:
@@ -37,83 +139,54 @@ def is_sequence(value: Any) -> bool:
     )
 
 
-def is_numeric(name: str, data: Any) -> bool:
-    """Whether the types of a column or a table say that it is a matrix, so that its values need not be looked at."""
-    if isinstance(getattr(data, "dtype", None), np.dtype) and getattr(data, "ndim", 0) == 2:
-        return data.dtype.kind not in "OUT"
-    if _is_pandas_table(data):
-        return all(dtype.kind in "fiub" for dtype in data.dtypes)
-
+def _chosen(name: str, data: Any) -> Any:
     arrow = _arrow.view(name, data)
-    if isinstance(arrow, _arrow.Table):
-        return all(column.kind in ("number", "vectors") for column in arrow.columns)
-    return arrow is not None and arrow.holds_vectors
+    if arrow is not None and not arrow.is_column:
+        data, notes = arrow.choose(None)
+        for note in notes:
+            warn(f"{name}: {note}")
+    elif arrow is None and is_table(data):
+        positions = chosen_positions(name, data)
+        if len(positions) < len(data.columns):
+            data = data.iloc[:, positions] if _is_pandas(data) else data[:, positions]
+    return every_column(name, data)
 
 
-def to_matrix(name: str, data: Any) -> NDArray[Any] | None:
-    """The values of a stream or of a column of vectors. None for what NumPy converts as well by itself."""
-    if _is_pandas_table(data):
-        if data.shape[1] == 1 and _holds_vectors(name, data.iloc[:, 0]):
-            column = data.iloc[:, 0]
-            matrix = to_matrix(name, column)
-            return np.asarray(column) if matrix is None else matrix
-        refuse_vectors_among_columns(name, data)
-        return None
-
-    arrow = _arrow.view(name, data)
-    if arrow is None:
-        return None
-    columns = arrow.columns if isinstance(arrow, _arrow.Table) else [arrow]
-    if isinstance(arrow, _arrow.Table):
-        refuse_vectors_among_columns(name, arrow)
-        # Beside numbers, Polars would convert a date to a count of days.
-        for column in columns:
-            if column.kind == "time":
-                raise TypeError(f"{name}: column {column.name!r}: got dtype {column.type}, expected real numbers")
-        if arrow.is_matrix:
-            return arrow.to_numpy(name)
-
-    if arrow is data or (len(columns) == 1 and columns[0].kind == "vectors"):
-        return arrow.to_numpy(name)
-    if len(columns) == 1 and columns[0].kind == "other" and column_names(data):
-        # Lists of other types, such as decimals, may still be vectors.
-        objects = np.asarray(data[columns[0].name])
-        return objects if objects.ndim == 2 or any(map(is_sequence, objects)) else None
-    return None
+def _frame_values(name: str, frame: Any) -> NDArray[Any]:
+    if len(frame.columns) == 1 and column_kinds(name, frame) == ["vectors"]:
+        return np.asarray(every_column(name, frame_columns(frame)[0]))
+    return np.asarray(frame)
 
 
-def refuse_vectors_among_columns(name: str, data: Any, hint: str = "") -> None:
-    """A table that has vectors beside other columns is neither a matrix nor a table of texts."""
-    if _is_pandas_table(data):
-        labels = list(data.columns)
-        found = [
-            labels[at]
-            for at, dtype in enumerate(data.dtypes)
-            if dtype.kind == "O" and _holds_vectors(name, data.iloc[:, at])
-        ]
-    elif isinstance(arrow := _arrow.view(name, data), _arrow.Table):
-        labels = arrow.column_names
-        found = [column.name for column in arrow.columns if column.holds_vectors]
-    else:
-        return
-
-    if found and len(labels) > 1:
-        raise TypeError(
-            f"{name}: got a table of {len(labels)} columns, of which {found[0]!r} holds vectors; pass only that "
-            f"column{hint}"
-        )
+def _described(frame: Any) -> list[tuple[str, str, bool, int]]:
+    """The name and the kind of each column, whether its numbers are integers, and the length of its first vector."""
+    described = []
+    for at, (label, dtype) in enumerate(zip(frame.columns, frame.dtypes, strict=True)):
+        code = getattr(dtype, "kind", "O")
+        if code in "fiub":
+            described.append((str(label), "number", code != "f", 0))
+        elif code in "mM":
+            described.append((str(label), "dates", False, 0))
+        else:
+            column = frame.iloc[:, at].dropna() if _is_pandas(frame) else frame[:, at].drop_nulls()
+            described.append((str(label), *_kind_of_objects(list(column.head(SAMPLE_ROWS)))))
+    return described
 
 
-def _is_pandas_table(data: Any) -> bool:
-    return hasattr(type(data), "iloc") and data.ndim == 2
+def _kind_of_objects(values: list[Any]) -> tuple[str, bool, int]:
+    are_lists = bool(values) and all(map(is_sequence, values))
+    first = next(filter(len, values), []) if are_lists else values
+    given = [value for value in first if value is not None]
+    if not given or not all(isinstance(value, numbers.Number | np.bool_) for value in given):
+        return "text", False, 0
+
+    are_integers = all(isinstance(value, numbers.Integral | np.bool_) for value in given)
+    return ("vectors", are_integers, len(first)) if are_lists else ("number", are_integers, 0)
 
 
-def _holds_vectors(name: str, column: Any) -> bool:
-    """Whether a pandas column does. Its type seldom says so, and then its first list decides."""
-    if column.dtype.kind != "O":
-        return False
-    arrow = _arrow.view(name, column)
-    if isinstance(arrow, _arrow.Column):
-        return arrow.holds_vectors
-    first = next(filter(is_sequence, column.iloc[:100]), None)
-    return first is not None and all(isinstance(value, numbers.Number | np.bool_ | None) for value in first)
+def _if_distinct_strings(names: list[Any]) -> list[str]:
+    return names if all(isinstance(name, str) for name in names) and len(set(names)) == len(names) else []
+
+
+def _is_pandas(data: Any) -> bool:
+    return hasattr(type(data), "iloc")

@@ -13,6 +13,7 @@ from ._bits import check_any_metric
 from ._cells import Column
 from ._compared import Reading, default_metric
 from ._engine import engine, reporting_to
+from ._frames import read_each
 from ._inputs import Matrix, choice
 from ._progress import Progress, part, reporting
 from ._recall import recall_target
@@ -78,6 +79,7 @@ def groups(
     pool = engine(threads, device)
 
     with reporting(progress, "groups") as report:
+        data, block = read_each(data=data, block=block)
         reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers)
         compared = reading.compared(data, pool, report)
         options = compared.options(threshold, target) | {"chains": True, "nearest": False}

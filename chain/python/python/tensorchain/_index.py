@@ -17,7 +17,7 @@ from ._bits import as_bits, check_any_metric
 from ._dlpack import from_dlpack
 from ._engine import engine
 from ._filter import IdFilter, Ids, among
-from ._frames import column_names, read_once
+from ._frames import column_names, components
 from ._inputs import (
     MAX_ID,
     Matrix,
@@ -27,7 +27,6 @@ from ._inputs import (
     as_rows,
     check_metric,
     choice,
-    in_order_of,
     integer,
     scipy_sparse,
     threshold_text,
@@ -450,7 +449,7 @@ class Index:
     def _rows(self, name: str, data: Matrix, *, narrow: bool = False) -> Rows:
         if self.packed:
             return self._packed_rows(name, data)
-        data = in_order_of(list(self._columns), name, data)
+        data = components(name, data, self._columns)
         if self.sparse:
             rows = as_rows(name, data, vector=True).to_sparse()
         else:
@@ -479,7 +478,7 @@ class Index:
         return Rows("rows", len(ids), self.dim, arrays[2].reshape(-1, self.dim).astype(self.dtype, copy=False))
 
     def _add(self, data: Matrix, ids: NDArray[np.uint64] | None, replace: bool) -> NDArray[np.int64]:
-        data = read_once("rows", data)
+        data = components("rows", data, self._columns)
         rows = self._rows("rows", data, narrow=self._index.dtype != "float32")
         if ids is not None and len(ids) != rows.rows:
             raise ValueError(f"ids: got {len(ids)}, expected {rows.rows}, one for each row")

@@ -7,9 +7,7 @@ import decimal
 import math
 import numbers
 import operator
-import os
 import sys
-import warnings
 from collections.abc import Set as AbstractSet
 from typing import Any, NamedTuple, TypeAlias
 
@@ -18,7 +16,8 @@ from numpy.typing import NDArray
 
 from . import _arrow, _native
 from ._dlpack import from_dlpack
-from ._frames import column_names, is_sequence, read_once, to_matrix
+from ._frames import Components, column_names, components, is_sequence, read_each, read_once
+from ._warn import warn as warn  # noqa: PLC0414
 
 Matrix: TypeAlias = Any
 """Rows of real numbers: an array, nested lists, a table, a column of lists, or a SciPy matrix. An array is NumPy's, or
@@ -148,34 +147,13 @@ def threshold_text(threshold: Any, metric: str) -> str:
     return text
 
 
-def warn(message: str, category: type[Warning] = UserWarning) -> None:
-    """Warns at the line that called this package."""
-    level, frame = 1, sys._getframe()
-    while frame.f_back is not None and frame.f_code.co_filename.startswith(os.path.dirname(__file__)):
-        level, frame = level + 1, frame.f_back
-    warnings.warn(message, category, stacklevel=level)
-
-
-def in_order_of(names: list[str], name: str, data: Matrix) -> Matrix:
-    """A table, or one row of a pandas frame, with the columns `names` in their order."""
-    if len(names) < 2:
-        return data
-    data = read_once(name, data)
-    is_row = hasattr(type(data), "iloc") and data.ndim == 1
-    own = list(data.index) if is_row else column_names(data)
-    if own != names and set(own) >= set(names):
-        return data.select(names) if hasattr(type(data), "column_names") else data[names]
-    if own != names and len(own) == len(names) and not is_row:
-        warn(f"{name}: the columns {own!s:.200} have other names than {names!s:.200} and are matched by position")
-    return data
-
-
 def as_elements(name: str, data: Any) -> Any:
     """Something that NumPy converts, for an argument with one number in each row."""
     data = read_once(name, data)
-    if isinstance(data, _arrow.Table) and len(data.columns) == 1:
-        [data] = data.columns
-    return data.to_numpy(name) if isinstance(data, (_arrow.Table, _arrow.Column)) else data
+    if not isinstance(data, _arrow.Table):
+        return data
+    array = _arrow.to_numpy(data)
+    return array[:, 0] if data.kinds == ["number"] else array
 
 
 def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
@@ -248,12 +226,14 @@ def warn_if_packed(name: str, data: Matrix, metric: str) -> None:
 def read_sides(
     first: tuple[str, Matrix], second: tuple[str, Matrix] | None
 ) -> tuple[tuple[str, Matrix], tuple[str, Matrix] | None]:
-    """Reads named arguments once, even if both are the same stream."""
+    """Reads named arguments once, even if both are the same stream, and gives the second the columns of the first."""
     name, data = first
-    read = read_once(name, data)
-    if second is not None and second[1] is data:
-        second = (second[0], read)
-    return (name, read), second
+    if second is None:
+        return (name, components(name, data)), None
+
+    data, other = read_each(**dict([first, second]))
+    chosen = components(name, data)
+    return (name, chosen), (second[0], chosen if other is data else components(second[0], other, column_names(chosen)))
 
 
 def comparable(
@@ -266,7 +246,7 @@ def comparable(
     if second is None:
         left = left.to_sparse() if metric == "jaccard" else left
         return left, left
-    right = as_rows(second[0], in_order_of(column_names(first[1]), *second), narrow=True, vector=vector)
+    right = as_rows(*second, narrow=True, vector=vector)
     if left.dim != right.dim:
         raise ValueError(f"{right.name}: got {right.dim} columns, expected {left.dim} as in {left.name}")
     if metric == "jaccard" or left.is_sparse or right.is_sparse:
@@ -355,9 +335,9 @@ def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
     if isinstance(data, Int8Rows):
         codes, scales = codes_and_scales(data)
         return scales.apply(name, codes)
-    data = read_once(name, data)
-    if (matrix := to_matrix(name, data)) is not None:
-        return matrix
+    data = components(name, data)
+    if isinstance(data, Components):
+        return data.values
     if isinstance(data, (list, tuple)) and data and hasattr(type(data[0]), "__dlpack__"):
         data = [from_dlpack(name, row) for row in data]
     try:

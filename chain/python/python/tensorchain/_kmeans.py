@@ -9,7 +9,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from . import _native
 from ._engine import engine
-from ._frames import column_names, read_once
+from ._frames import column_names, components, read_each
 from ._inputs import (
     Matrix,
     Rows,
@@ -19,7 +19,6 @@ from ._inputs import (
     check_metric,
     choice,
     decimal_text,
-    in_order_of,
     integer,
     unmasked,
     warn,
@@ -94,7 +93,8 @@ def kmeans(
     >>> result.centers.tolist(), result.labels.tolist(), result.inertia
     ([[1.0], [50.0]], [0, 0, 1], 2.0)
     """
-    X = read_once("X", X)
+    X, init = read_each(X=X, init=init)
+    X = components("X", X)
     rows = as_rows("X", X, narrow=True)
     k = check_k(k, rows.rows)
     centers = given_centers(init, X, (k, rows.dim))
@@ -143,7 +143,7 @@ def given_centers(init: str | Matrix, X: Matrix, shape: tuple[int, int]) -> Rows
     """The centres in `init` with the columns of `X`, unless it names a way to choose them."""
     if isinstance(init, str):
         return None
-    centers = as_dense("init", in_order_of(column_names(X), "init", init))
+    centers = as_dense("init", components("init", init, column_names(X)))
     if (centers.rows, centers.dim) != shape:
         raise ValueError(f"init: got shape {(centers.rows, centers.dim)}, expected {shape}")
     return centers

@@ -13,7 +13,7 @@ import numpy as np
 from . import _directories, _native
 from ._crdt import CrdtStore
 from ._documents import Collection, When, as_when
-from ._frames import read_once
+from ._frames import components
 from ._inputs import Matrix, as_dense, choice, integer
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation, receipt, request
 from ._transaction import Receipt, Transaction, as_key, as_value, as_vector, check_storable
@@ -143,7 +143,7 @@ class Ledger:
 
     def put_vectors(self, keys: Iterable[str], vectors: Matrix) -> list[Receipt]:
         """Writes one row of `vectors` to each key, in blocks of up to 1,000. Only each block is atomic."""
-        vectors = read_once("vectors", vectors)
+        vectors = components("vectors", vectors)
         names = list(keys)
         matrix = as_dense("vectors", vectors)
         rows = matrix.values

@@ -16,11 +16,11 @@ from ._bits import check_any_metric
 from ._cells import Column
 from ._compared import Reading, default_metric, share_of_texts
 from ._engine import engine, reporting_to
-from ._frames import column_names, read_once
-from ._inputs import Matrix, in_order_of, integer, threshold_text, warn
+from ._frames import column_names, read_each
+from ._inputs import Matrix, integer, threshold_text, warn
 from ._progress import Progress, part, reporting
 from ._recall import attach_report, recall_target
-from ._texts import aligned, as_keys, as_texts, text_rows
+from ._texts import aligned, as_keys, as_texts, in_order_of, text_rows
 
 _LEAST_THRESHOLD = Decimal("0.0001")
 
@@ -117,11 +117,10 @@ def match(
     if one_to_one and right is None:
         raise ValueError("one_to_one: got True, which needs two lists; pass right")
     with reporting(progress, "match") as report:
-        left = read_once("left", left)
-        block = read_once("block", block)
+        left, right, block, right_block = read_each(left=left, right=right, block=block, right_block=right_block)
         lists = [as_texts("left", left, terms)]
         if right is not None:
-            right = right if weights is None else in_order_of(column_names(left), "right", right)
+            right = in_order_of(column_names(left), right, leaves_out=weights is not None)
             lists.append(as_texts("right", right, terms))
         texts_share = share_of_texts(shingles)
         reader = reporting_to(pool, part(report, 0.0, texts_share))
@@ -130,7 +129,7 @@ def match(
             return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
         keys = []
         if block is not None:
-            right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
+            right_block = in_order_of(column_names(block), right_block)
             keys = as_keys(block, right_block, sides)
 
         options = {
@@ -197,6 +196,7 @@ def dedupe(
         raise ValueError("nearest: cannot be combined with chains")
 
     with reporting(progress, "dedupe") as advance:
+        data, block, labels = read_each(data=data, block=block, labels=labels)
         reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers)
         compared = reading.compared(data, pool, advance)
         rows, texts = compared.rows, compared.texts

@@ -10,10 +10,11 @@ import numpy as np
 from . import _native
 from ._cells import Column
 from ._engine import engine
-from ._inputs import in_order_of, integer, scipy_sparse
+from ._frames import read_once
+from ._inputs import integer, scipy_sparse
 from ._matching import Matches, match_threshold
 from ._progress import Progress, reporting
-from ._texts import TermOptions, Texts, as_texts, term_options, unmatchable_rows, warn_of_long_column
+from ._texts import TermOptions, Texts, as_texts, in_order_of, term_options, unmatchable_rows, warn_of_long_column
 
 _PICKLE_VERSION = 1
 
@@ -144,10 +145,8 @@ class TextIndex:
         self._index = _native.TextIndex(pool, self._cells(table, []), options, unmatchable)
 
     def _read(self, name: str, data: Column) -> Texts:
-        if isinstance(data, str):
-            data = [data]
-        elif self._options.weights is not None:
-            data = in_order_of(self._table.labels, name, data)
+        data = [data] if isinstance(data, str) else read_once(name, data)
+        data = in_order_of(self._table.labels, data, leaves_out=self._options.weights is not None)
         return as_texts(name, data, self._options.terms)
 
     def _cells(self, table: Texts, emptied_rows: list[int]) -> list[str]:

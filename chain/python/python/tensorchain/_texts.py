@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from . import _native
-from ._cells import Column, columns_of, has_words, is_missing, spell, spell_set, values_of
-from ._frames import column_names, is_numeric, read_once
+from . import _arrow, _native
+from ._cells import Column, has_words, is_missing, spelled_columns, values_of
+from ._frames import SAMPLE_ROWS, column_kinds, column_names, is_table, read_once, select
 from ._inputs import Int8Rows, Rows, choice, integer, warn
 
 TERMS = ("trigrams", "words", "sets")
@@ -87,14 +87,16 @@ def term_options(
 
 def as_texts(name: str, data: Column, terms: str) -> Texts:
     are_sets = choice("terms", terms, TERMS) == "sets"
-    columns = []
-    types = []
     data = read_once(name, data)
-    for values in columns_of(name, data):
-        cells, column_type = spell(name, [spell_set(name, value) for value in values] if are_sets else values)
-        columns.append(cells)
-        types.append(column_type)
-    return Texts.of_columns(name, column_names(data), columns, types)
+    spelled = spelled_columns(name, data, are_sets)
+    return Texts.of_columns(name, column_names(data), [cells for cells, _ in spelled], [kind for _, kind in spelled])
+
+
+def in_order_of(names: list[str], data: Column, *, leaves_out: bool = True) -> Column:
+    """A table with the columns `names` in their order, if it has them. Without `leaves_out` it must have no others."""
+    own = column_names(data)
+    has_them = set(own) >= set(names) if leaves_out else set(own) == set(names)
+    return select(data, names) if len(names) > 1 and has_them and own != names else data
 
 
 def aligned(lists: list[Texts]) -> list[Texts]:
@@ -105,13 +107,23 @@ def aligned(lists: list[Texts]) -> list[Texts]:
     return [left.beside(right), right.beside(left)]
 
 
-def warn_of_numeric_columns(name: str, data: Column) -> None:
-    """As texts, the numbers of a row lose their columns: 1 and 90 equal 90 and 1."""
-    if not hasattr(data, "columns"):
+def check_inferred_texts(name: str, data: Column) -> None:
+    """For a table that only `holds_texts` says is one of texts."""
+    if not is_table(data):
         return
-    columns = columns_of(name, data[:100])
-    labels = column_names(data) or range(len(columns))
-    numeric = [label for label, column in zip(labels, columns, strict=True) if any(map(_is_number, column))]
+    kinds = column_kinds(name, data)
+    labels = column_names(data) or list(map(str, range(len(kinds))))
+
+    for label in filter(_native.is_id_name, column_names(data) if len(labels) > 1 else []):
+        [(cells, _)] = spelled_columns(name, select(data, [label]))
+        if len(set(cells)) == len(cells) > 1:
+            raise TypeError(
+                f"{name}: the column {label!r} has another id in each row, which would hide duplicates; leave it out, "
+                "or pass terms= to compare it as a text"
+            )
+
+    # As texts, the numbers of a row lose their columns: 1 and 90 equal 90 and 1.
+    numeric = [label for label, kind in zip(labels, kinds, strict=True) if kind == "number"]
     if numeric:
         warn(
             f"{name}: the numbers in the columns {numeric!s:.200} are compared as words, whatever their column and "
@@ -151,16 +163,26 @@ def holds_texts(data: Any) -> bool:
         return False
     if hasattr(data, "nnz") or (isinstance(data, np.ndarray) and data.dtype.kind not in "OUT"):
         return False
-    if is_numeric("data", data):
-        return False
-    if hasattr(data, "columns"):
-        cells = [cell for column in columns_of("data", data[:100]) for cell in column if not is_missing(cell)]
-        has_fraction = any(isinstance(cell, (float, np.floating)) and not cell.is_integer() for cell in cells)
-        return not has_fraction and any(map(has_words, cells))
+    if is_table(data):
+        return _is_table_of_texts(data)
+    if (arrow := _arrow.view("data", data, splits_struct=False)) is not None:
+        return arrow.kinds == ["text"] or (arrow.kinds != ["vectors"] and not any(arrow.texts()[0][0]))
     values = values_of("data", data)
     if any(isinstance(value, str) for value in values) or all(map(is_missing, values)):
         return True
     return any(map(has_words, values[:100]))
+
+
+def _is_table_of_texts(table: Any) -> bool:
+    kinds = column_kinds("data", table)
+    are_ids = list(map(_native.is_id_name, column_names(table))) or [False] * len(kinds)
+    has_texts = any(kind == "text" and not is_id for kind, is_id in zip(kinds, are_ids, strict=True))
+    if "vectors" in kinds or not has_texts:
+        return all(kind == "text" for kind in kinds)
+
+    sample = table.head(SAMPLE_ROWS) if hasattr(table, "head") else table[:SAMPLE_ROWS]
+    floats = [cells for cells, kind in spelled_columns("data", sample) if kind and kind.example()[0] == "number"]
+    return not any("." in cell for cells in floats for cell in cells)
 
 
 def text_rows(
@@ -224,7 +246,3 @@ def _without_gaps(texts: Texts, rows: Rows) -> Rows:
 
 def _joined(columns: list[list[str]], separator: str) -> list[str]:
     return columns[0] if len(columns) == 1 else [separator.join(cells) for cells in zip(*columns, strict=True)]
-
-
-def _is_number(value: Any) -> bool:
-    return isinstance(value, (int, float, np.number)) and not is_missing(value)

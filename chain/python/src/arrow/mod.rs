@@ -1,117 +1,127 @@
-//! Reads whatever offers Arrow's C interface: a table or a column, as one array or as a stream. `_arrow.py` wraps it.
+//! Reads whatever offers Arrow's C interface: a table or a column, as one array or as a stream. The readers of files
+//! choose its columns, and turn them into numbers and texts.
 
+pub(crate) mod columns;
 mod numbers;
-mod vectors;
 
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef};
-use arrow_schema::{DataType, Field, FieldRef};
+use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow_schema::{ArrowError, DataType, FieldRef, Schema};
+use pyo3::exceptions::PyIndexError;
 use pyo3::prelude::*;
-use pyo3_arrow::PyChunkedArray;
 use pyo3_arrow::input::AnyArray;
+use tensor_datasets::files::{self, ArrowNumbers};
 
+use self::columns::{kind_name, refusal, warnings_for_tables};
 use crate::error::{Error, Result};
+use crate::spelling::ColumnType;
 
-/// One column, which shares its memory with the object that it was read from.
+/// Objects of which NumPy makes arrays.
+type Chunks<'py> = Vec<Bound<'py, PyAny>>;
+
+/// Columns that share their memory with the object that they were read from.
 #[pyclass(frozen, module = "tensorchain._native")]
-pub(crate) struct ArrowColumn {
-    field: FieldRef,
-    chunks: Vec<ArrayRef>,
+pub(crate) struct ArrowTable {
+    table: files::ArrowTable,
+    /// Whether it was read from a single column.
+    #[pyo3(get)]
+    is_column: bool,
 }
 
-/// Reads `data` to its end. Returns its columns, and whether it is a table, as opposed to a single column.
+/// Reads `data` to its end. The interface hands over a table as a struct, so `splits_struct` says whether a struct is one.
 #[pyfunction]
-pub(crate) fn read_arrow(py: Python<'_>, name: &str, data: AnyArray) -> Result<(Vec<ArrowColumn>, bool)> {
+pub(crate) fn read_arrow(
+    py: Python<'_>,
+    name: &str,
+    data: AnyArray,
+    splits_struct: bool,
+) -> Result<ArrowTable> {
+    let unreadable =
+        |error: ArrowError| Error::value(format!("{name}: cannot read the Arrow stream: {error}"));
     let reader = data.into_reader()?;
     let field = Arc::clone(reader.field());
     // The producer may compute on threads that need the GIL.
-    let chunks = py.detach(|| reader.collect::<std::result::Result<Vec<_>, _>>());
-    let chunks =
-        chunks.map_err(|error| Error::value(format!("{name}: cannot read the Arrow stream: {error}")))?;
+    let chunks = py.detach(|| reader.collect::<std::result::Result<Vec<_>, _>>()).map_err(unreadable)?;
 
-    match field.data_type() {
-        DataType::Struct(fields) if chunks.iter().all(|chunk| chunk.null_count() == 0) => {
-            let column = |(at, field): (usize, &FieldRef)| ArrowColumn {
-                field: Arc::clone(field),
-                chunks: chunks.iter().map(|chunk| Arc::clone(chunk.as_struct().column(at))).collect(),
-            };
-            Ok((fields.iter().enumerate().map(column).collect(), true))
-        }
-        _ => Ok((vec![ArrowColumn { field, chunks }], false)),
-    }
+    let may_split = splits_struct && chunks.iter().all(|chunk| chunk.null_count() == 0);
+    let (schema, is_column) = match field.data_type() {
+        DataType::Struct(fields) if may_split => (
+            Schema::new_with_metadata(Vec::from_iter(fields.iter().map(nullable)), field.metadata().clone()),
+            false,
+        ),
+        _ => (Schema::new([nullable(&field)]), true),
+    };
+
+    let schema = Arc::new(schema);
+    let batch = |chunk: ArrayRef| {
+        let options = RecordBatchOptions::new().with_row_count(Some(chunk.len()));
+        let columns = if is_column { vec![chunk] } else { chunk.as_struct().columns().to_vec() };
+        RecordBatch::try_new_with_options(Arc::clone(&schema), columns, &options)
+    };
+    let batches = chunks.into_iter().map(batch).collect::<std::result::Result<_, _>>().map_err(unreadable)?;
+    Ok(ArrowTable { table: files::ArrowTable::new(name, schema, batches), is_column })
+}
+
+/// Some producers put nulls into a column that they declare to have none.
+fn nullable(field: &FieldRef) -> FieldRef {
+    Arc::new(field.as_ref().clone().with_nullable(true))
 }
 
 #[pymethods]
-impl ArrowColumn {
-    #[getter]
-    fn name(&self) -> &str {
-        self.field.name()
-    }
-
-    /// Its Arrow type, as text.
-    #[getter]
-    fn type_name(&self) -> String {
-        self.field.data_type().to_string()
-    }
-
-    /// `number`, `vectors`, `text`, `time` or `other`.
-    #[getter]
-    fn kind(&self) -> &'static str {
-        kind_of(self.field.data_type())
-    }
-
-    #[getter]
-    fn missing(&self) -> usize {
-        self.chunks.iter().map(Array::logical_null_count).sum()
-    }
-
+impl ArrowTable {
     fn __len__(&self) -> usize {
-        self.chunks.iter().map(Array::len).sum()
+        self.table.rows()
     }
 
-    /// Its first rows.
-    fn head(&self, mut rows: usize) -> Self {
-        let cut = |chunk: &ArrayRef| {
-            let len = chunk.len().min(rows);
-            rows -= len;
-            chunk.slice(0, len)
+    #[getter]
+    fn column_names(&self) -> Vec<String> {
+        self.table.column_names()
+    }
+
+    /// For each column, the top-level column that it is, or is a field of.
+    #[getter]
+    fn root_names(&self) -> Vec<&str> {
+        self.table.root_names().collect()
+    }
+
+    /// For each column, see [`kind_name`].
+    #[getter]
+    fn kinds(&self) -> Vec<&'static str> {
+        self.table.kinds().into_iter().map(kind_name).collect()
+    }
+
+    fn select(&self, positions: Vec<usize>) -> PyResult<Self> {
+        let table = self.table.select(&positions).ok_or_else(|| PyIndexError::new_err("no such column"))?;
+        Ok(Self { table, ..*self })
+    }
+
+    fn head(&self, rows: usize) -> Self {
+        Self { table: self.table.first_rows(rows), ..*self }
+    }
+
+    /// The columns that hold the vectors, and the warnings.
+    fn choose(&self, column: Option<&str>) -> Result<(Self, Vec<String>)> {
+        let (table, warnings) = self.table.choose(column).map_err(refusal)?;
+        Ok((Self { table, ..*self }, warnings_for_tables(&warnings)))
+    }
+
+    /// The length of a row, if the chunks hold whole rows, and chunks that NumPy reads: all in one list, or else in a
+    /// list for each column.
+    fn numbers<'py>(&self, py: Python<'py>) -> Result<(Option<usize>, Vec<Chunks<'py>>)> {
+        let (dim, columns) = match py.detach(|| self.table.numbers()).map_err(refusal)? {
+            ArrowNumbers::Rows { dim, chunks } => (Some(dim), vec![chunks]),
+            ArrowNumbers::Columns(columns) => (None, columns),
         };
-        Self { field: Arc::clone(&self.field), chunks: self.chunks.iter().map(cut).collect() }
+        let lend =
+            |chunks: &Vec<ArrayRef>| chunks.iter().map(|chunk| numbers::for_numpy(py, chunk)).collect();
+        Ok((dim, columns.iter().map(lend).collect::<Result<_>>()?))
     }
 
-    /// Each chunk of numbers or of nanoseconds in a form that NumPy reads, with the rows whose values are missing.
-    fn numbers<'py>(&self, py: Python<'py>) -> Result<Vec<(Bound<'py, PyAny>, Vec<usize>)>> {
-        let of_chunk = |chunk: &ArrayRef| {
-            let missing = if chunk.null_count() == 0 { 0..0 } else { 0..chunk.len() };
-            Ok((numbers::for_numpy(py, chunk)?, missing.filter(|&row| chunk.is_null(row)).collect()))
-        };
-        self.chunks.iter().map(of_chunk).collect()
-    }
-
-    /// The length of its vectors, and their values chunk by chunk. `name` is that of the argument.
-    fn vectors<'py>(&self, py: Python<'py>, name: &str) -> Result<(usize, Vec<Bound<'py, PyAny>>)> {
-        let flattened = vectors::flatten(self.field.data_type(), &self.chunks);
-        let (dim, values) = flattened.map_err(|reason| Error::value(format!("{name}: {reason}")))?;
-        Ok((dim, values.iter().map(|chunk| numbers::for_numpy(py, chunk)).collect::<Result<_>>()?))
-    }
-
-    /// Every value as a Python object.
-    fn objects<'py>(&self, py: Python<'py>) -> Result<Bound<'py, PyAny>> {
-        let field = Arc::new(Field::new("", self.field.data_type().clone(), true));
-        let column = PyChunkedArray::try_new(self.chunks.clone(), field)?;
-        Ok(Bound::new(py, column)?.call_method0("to_pylist")?)
-    }
-}
-
-fn kind_of(data_type: &DataType) -> &'static str {
-    match data_type {
-        _ if numbers::is_number(data_type) => "number",
-        _ if vectors::element_type(data_type).is_some_and(numbers::is_number) => "vectors",
-        _ if data_type.is_temporal() => "time",
-        DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => "text",
-        DataType::Dictionary(_, values) if kind_of(values) == "text" => "text",
-        _ => "other",
+    /// The cells of each column, and its type.
+    fn texts(&self, py: Python<'_>) -> Result<Vec<(Vec<String>, Option<ColumnType>)>> {
+        let columns = py.detach(|| self.table.texts()).map_err(refusal)?;
+        Ok(columns.into_iter().map(|(cells, cell_type)| (cells, ColumnType::of(cell_type))).collect())
     }
 }

@@ -3,7 +3,7 @@
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
 use arrow_buffer::Buffer;
-use arrow_schema::{DataType, TimeUnit};
+use arrow_schema::DataType;
 use numpy::PyArray1;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -34,10 +34,6 @@ impl LentValues {
     }
 }
 
-pub(super) fn is_number(data_type: &DataType) -> bool {
-    data_type.is_integer() || data_type.is_floating() || *data_type == DataType::Boolean
-}
-
 /// An object of which `numpy.asarray` makes a vector. Only Booleans are copied, since Arrow packs them into bits.
 pub(super) fn for_numpy<'py>(py: Python<'py>, array: &ArrayRef) -> Result<Bound<'py, PyAny>> {
     if let Some(booleans) = array.as_boolean_opt() {
@@ -66,8 +62,6 @@ const fn dtype_of(data_type: &DataType) -> Option<&'static str> {
         DataType::UInt16 => "u2",
         DataType::UInt32 => "u4",
         DataType::UInt64 => "u8",
-        DataType::Timestamp(TimeUnit::Nanosecond, None) => "M8[ns]",
-        DataType::Duration(TimeUnit::Nanosecond) => "m8[ns]",
         _ => return None,
     })
 }

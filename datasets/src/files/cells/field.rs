@@ -240,7 +240,7 @@ impl Field {
     }
 
     /// A length of time in the form of ISO 8601, such as `P14M3DT1.5S`.
-    pub(crate) fn of_duration(months: u32, days: u32, value: i64, per_day: i64) -> Self {
+    pub(crate) fn of_duration(months: i64, days: i64, value: i64, per_day: i64) -> Self {
         let seconds = Self::of_decimal(&value.to_string(), (per_day / 86_400).ilog10().cast_signed())
             .text
             .unwrap_or_default();

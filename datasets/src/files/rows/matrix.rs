@@ -79,6 +79,16 @@ impl Matrix {
         Self { rows, dim, ..Self::new(Labels::Vector(column.to_owned()), context) }
     }
 
+    /// A matrix that rounds nothing. [`into_unrounded`](Self::into_unrounded) finishes it.
+    pub(crate) fn unrounded(labels: Labels, context: &Context<'_>) -> Self {
+        Self { wide: Some(Vec::new()), ..Self::new(labels, context) }
+    }
+
+    /// The length of its rows, and their values.
+    pub(crate) fn into_unrounded(self) -> (usize, Vec<f64>) {
+        (self.dim, self.wide.unwrap_or_default())
+    }
+
     /// The number in the file of the unfinished row.
     pub(crate) fn position(&self) -> usize {
         self.rows + self.skipped.as_ref().map_or(0, Vec::len)

@@ -16,8 +16,10 @@ pub(crate) enum Purpose {
     Typed,
     /// Only their texts, so that the types of CSV need not be inferred.
     Untyped,
-    /// So many cells as they are, and then cells that are spelled as ids.
+    /// So many cells that are compared, and then cells that are spelled as ids.
     Texts(usize),
+    /// So many cells as they are stored, and then cells that are spelled as ids.
+    Stored(usize),
 }
 
 #[derive(Debug, Clone)]

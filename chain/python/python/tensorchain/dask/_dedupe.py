@@ -20,7 +20,7 @@ from .._progress import Progress, Report, reporting
 from .._recall import attach_report, recall_target
 from ._compute import compute
 from ._parquet import as_paths, parquet_partitions
-from ._partitions import partitions_of
+from ._partitions import partitions_of, vector_columns
 from ._stored import RowList, StoredRows, computed_once
 
 
@@ -47,7 +47,7 @@ def dedupe(
         threshold: As for `tensorchain.dedupe`, and so are `recall` and `seed`. Without a recall, the time grows with
             the square of the rows.
         metric: ``cosine``, ``l2`` or ``dot``.
-        column: The column of vectors in Parquet. By default the only one.
+        column: The column of vectors in Parquet. By default the columns are chosen as the commands choose them.
         threads: As for `search`, and so are `scheduler` and `progress`.
 
     >>> import dask.array as da
@@ -63,7 +63,10 @@ def dedupe(
         raise ValueError(f"column: got {column!r}, which is for Parquet files; pass that column as rows")
 
     with reporting(progress, "dedupe") as report:
-        partitions = parquet_partitions(paths, column) if paths else partitions_of("rows", rows, scheduler)
+        if paths:
+            partitions = parquet_partitions(paths, column)
+        else:
+            partitions = partitions_of("rows", vector_columns("rows", rows, scheduler), scheduler)
         with computed_once(partitions, scheduler) as stored:
             table = Table(stored, criteria, threads, scheduler, report)
             removed, kept, scores, reached = _native.duplicates_in_store(pool, table, criteria, target)

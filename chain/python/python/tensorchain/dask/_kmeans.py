@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
-from dask.base import compute
+from dask.base import compute, is_dask_collection
 from numpy.typing import ArrayLike
 
 from .. import _kmeans, _native
@@ -15,7 +15,7 @@ from .._inputs import Matrix, check_metric, choice, integer
 from .._kmeans import KMeansResult
 from .._progress import Progress, Report, part, reporting
 from . import _lloyd
-from ._partitions import partitions_of
+from ._partitions import check_order, partitions_of, vector_columns
 from ._passes import Centers, Passes, Tasks, Weights
 
 # As `init="sampled"` is defined.
@@ -65,9 +65,12 @@ def kmeans(
     tolerance = _kmeans.check_tolerance(tol)
 
     with reporting(progress, "kmeans") as report:
+        X = vector_columns("X", X, scheduler)
         partitions = partitions_of("X", X, scheduler)
         rows = partitions[-1].span.stop
         k = _kmeans.check_k(k, rows)
+        if is_dask_collection(weights):
+            check_order("weights", weights)
         init, weights = compute(init, weights, traverse=False, scheduler=scheduler)
         weights = None if weights is None else _kmeans.check_weights(weights, rows)
         passes = Passes(partitions, weights, Tasks(metric, threads), scheduler, report)

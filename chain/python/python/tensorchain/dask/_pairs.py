@@ -12,7 +12,7 @@ from scipy.sparse import csr_array
 from .. import _frames, _inputs, _pairs
 from .._progress import Progress, reporting
 from ._compute import compute
-from ._partitions import partitions_of
+from ._partitions import partitions_of, vector_columns
 
 
 def pairs(
@@ -35,8 +35,10 @@ def pairs(
     [[0.0, 0.0, 0.0], [0.0, 0.0, 0.8], [0.0, 0.0, 0.0]]
     """
     with reporting(progress, "pairs") as report:
+        X, Y = _frames.read_each(X=X, Y=Y)
+        X = vector_columns("X", X, scheduler)
         left = partitions_of("X", X, scheduler)
-        Y = None if Y is None else _inputs.in_order_of(_frames.column_names(X), "Y", Y)
+        Y = None if Y is None else vector_columns("Y", Y, scheduler, _frames.column_names(X))
         right = left if Y is None else partitions_of("Y", Y, scheduler)
         join = delayed(_pairs.pairs)
         options = {"threshold": threshold, "metric": metric, "threads": threads, "device": device}

@@ -1,22 +1,35 @@
-"""A column of vectors in Parquet files, as blocks of whole rows."""
+"""The vectors in Parquet files, as blocks of whole rows."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from dask.delayed import delayed
 
-from .. import _inputs, _native
+from .. import _arrow, _frames, _inputs, _native
 from ._partitions import Partition, convert_chunk
 
 # Row groups of one file are read together until they have so many values.
 _BLOCK_VALUES = 1 << 24
 # Rows that are decoded at a time. Their levels take several times their own memory.
 _DECODED_ROWS = 2_048
+# Without a buffer, PyArrow reads the whole of each column in a row group.
+_BUFFER_BYTES = 1 << 16
+
+
+@dataclass(frozen=True)
+class _Source:
+    """Where the vectors are."""
+
+    roots: list[str]
+    """Top-level columns."""
+    column: str | None
+    """One of them, or a field of it. None if each is a component."""
 
 
 def as_paths(rows: object) -> list[str]:
@@ -34,6 +47,7 @@ def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
         raise ImportError("reading Parquet on Dask needs PyArrow: `pip install pyarrow`") from error
 
     partitions: list[Partition] = []
+    source = None
     start = 0
     for file in _files(paths):
         if os.path.getsize(file) == 0:
@@ -45,10 +59,12 @@ def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
         if footer.num_rows == 0:
             continue
 
-        column = _vector_column(file, footer.schema.to_arrow_schema(), column)
+        source = source or _choose(str(file), column)
+        if missing := set(source.roots) - set(footer.schema.to_arrow_schema().names):
+            raise ValueError(f"rows: {file} has no column {min(missing)!r}; all files must have the same columns")
         for groups in _blocks(footer):
             rows = sum(footer.row_group(group).num_rows for group in groups)
-            block = delayed(_read_block)(os.path.abspath(file), groups, column, start, rows)
+            block = delayed(_read_block)(os.path.abspath(file), groups, source, start, rows)
             partitions.append(Partition(start, rows, block))
             start += rows
 
@@ -59,26 +75,22 @@ def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
 
 def _files(paths: list[str]) -> Iterator[Path]:
     for path in paths:
+        if "://" in path:
+            raise ValueError(f"rows: got the URL {path!r}, expected a path; pass dask.dataframe.read_parquet(url)")
         files, notes = _native.files_of(os.path.expanduser(path))
         for note in notes:
             _inputs.warn(f"{path}: {note}")
         yield from files
 
 
-def _vector_column(file: os.PathLike[str], schema: Any, wanted: str | None) -> str:
-    from pyarrow import types
-
-    def holds_vectors(kind: Any) -> bool:
-        is_list = types.is_list(kind) or types.is_large_list(kind) or types.is_fixed_size_list(kind)
-        return bool(is_list and (types.is_floating(kind.value_type) or types.is_integer(kind.value_type)))
-
-    names: list[str] = [
-        field.name for field in schema if holds_vectors(getattr(field.type, "storage_type", field.type))
-    ]
-    if wanted in names or (wanted is None and len(names) == 1):
-        return wanted or names[0]
-    found = f"its columns of vectors are {', '.join(map(repr, names))}" if names else "it has no column of vectors"
-    raise ValueError(f"column: got {wanted!r} for {file}, but {found}")
+def _choose(file: str, column: str | None) -> _Source:
+    """The first file decides, by its first rows."""
+    batch = next(_batches(file, None, None, _frames.SAMPLE_ROWS))
+    chosen, notes = _native.read_arrow(f"rows: {file}", batch, True).choose(column)
+    for note in notes:
+        _inputs.warn(f"{file}: {note}")
+    names = chosen.column_names
+    return _Source(list(dict.fromkeys(chosen.root_names)), names[0] if len(names) == 1 else None)
 
 
 def _blocks(footer: Any) -> list[list[int]]:
@@ -97,12 +109,15 @@ def _blocks(footer: Any) -> list[list[int]]:
     return blocks
 
 
-def _read_block(file: str, groups: list[int], column: str, start: int, rows: int) -> _inputs.Matrix:
+def _read_block(file: str, groups: list[int], source: _Source, start: int, rows: int) -> _inputs.Matrix:
     block: Any = None
     filled = 0
-    for batch in _batches(file, groups, column):
+    for batch in _batches(file, groups, source.roots, _DECODED_ROWS):
         name = f"{file}: rows[{start + filled}:{start + filled + len(batch)}]"
-        vectors = convert_chunk(name, batch.column(0), len(batch))
+        # PyArrow takes a name for a path, and may add a struct that has such a field.
+        table = _native.read_arrow(name, batch.select(source.roots), True)
+        table = table if source.column is None else table.choose(source.column)[0]
+        vectors = convert_chunk(name, _arrow.to_numpy(table), len(batch))
         if block is None:
             block = np.empty((rows, vectors.shape[1]), vectors.dtype)
         if vectors.shape[1] != block.shape[1]:
@@ -115,11 +130,11 @@ def _read_block(file: str, groups: list[int], column: str, start: int, rows: int
     return block
 
 
-def _batches(file: str, groups: list[int], column: str) -> Iterator[Any]:
+def _batches(file: str, groups: list[int] | None, columns: list[str] | None, rows: int) -> Iterator[Any]:
     import pyarrow.parquet
 
     try:
-        with pyarrow.parquet.ParquetFile(file) as opened:
-            yield from opened.iter_batches(_DECODED_ROWS, groups, [column], use_threads=False)
+        with pyarrow.parquet.ParquetFile(file, buffer_size=_BUFFER_BYTES, pre_buffer=False) as opened:
+            yield from opened.iter_batches(rows, groups, columns, use_threads=False)
     except (OSError, ValueError) as error:
         raise OSError(f"rows: {file}: {error}") from error

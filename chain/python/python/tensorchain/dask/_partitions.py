@@ -10,9 +10,17 @@ import dask.array
 import numpy as np
 import scipy.sparse
 from dask.delayed import delayed
+from dask.utils import key_split
 from numpy.typing import NDArray
 
-from .. import _inputs
+from .. import _frames, _inputs
+from ._config import Setting
+
+# Dask would join Parquet files of which only some columns are read, although one column may be most of a file. The
+# partitions would then no longer be those that were counted.
+_FIXED_PARTITIONS = Setting("optimization.tune.active", False)
+# Dask's tasks that hand on rows in the order in which they arrive.
+_SHUFFLE_TASKS = ("shuffle-partition", "shuffle-transfer", "hash-join-transfer")
 
 
 class Partition(NamedTuple):
@@ -41,10 +49,37 @@ class Partition(NamedTuple):
         ]
 
 
+def vector_columns(name: str, data: _inputs.Matrix, scheduler: Any, names: Sequence[str] = ()) -> _inputs.Matrix:
+    """A table with only the columns that hold its vectors. `names` are those of the rows that it is compared with."""
+    if not dask.is_dask_collection(data):
+        return _frames.components(name, data, names)
+    if not _frames.is_table(data) or len(data.columns) == 1:
+        return data
+    if len(names) > 1 and set(_frames.column_names(data)) >= set(names):
+        return data[list(names)]
+
+    positions = _frames.chosen_positions(name, _first_rows(data, scheduler))
+    chosen = data if len(positions) == len(data.columns) else data.iloc[:, positions]
+    _frames.check_names(name, _frames.column_names(chosen), names)
+    return chosen
+
+
+def check_order(name: str, collection: Any) -> None:
+    """A row is known by its position, so each computation must give the same order: ours, and the caller's."""
+    tasks = {key_split(key) for key in collection.__dask_graph__()}
+    if any(shuffle in task for task in tasks for shuffle in _SHUFFLE_TASKS):
+        raise ValueError(
+            f"{name}: its graph has a shuffle, as after a merge or a sort, so its rows can come in another order each "
+            "time; call .persist() on it first, and use that also with the result"
+        )
+
+
 def partitions_of(name: str, data: _inputs.Matrix, scheduler: Any, *, vector: bool = False) -> list[Partition]:
     """The blocks of whole rows of a Dask array or frame. Anything else is one block."""
     if hasattr(data, "to_dask_array"):
-        data = _frame_to_array(data, scheduler)
+        data = _frame_to_array(name, data, scheduler)
+    elif isinstance(data, dask.array.Array):
+        check_order(name, data)
     if not isinstance(data, dask.array.Array):
         block = _convert(name, data, vector)
         return [Partition(0, block.shape[0], delayed(block), block)]
@@ -82,10 +117,9 @@ def stack(blocks: Sequence[_inputs.Matrix]) -> _inputs.Matrix:
     return scipy.sparse.vstack(blocks, "csr") if scipy.sparse.issparse(blocks[0]) else np.concatenate(blocks)
 
 
-def _frame_to_array(frame: Any, scheduler: Any) -> Any:
-    # Dask would join Parquet files of which only some columns are read, although one column may be most of a file.
-    # The partitions would then no longer be those that were counted.
-    with dask.config.set({"optimization.tune.active": False}):
+def _frame_to_array(name: str, frame: Any, scheduler: Any) -> Any:
+    with _FIXED_PARTITIONS.applied():
+        check_order(name, frame.optimize())
         # The index gives the lengths without reading a column.
         lengths = frame.index.map_partitions(len).compute(scheduler=scheduler)
         if len(lengths) != frame.npartitions:
@@ -93,6 +127,16 @@ def _frame_to_array(frame: Any, scheduler: Any) -> Any:
             frame = frame.optimize()
             lengths = frame.map_partitions(len).compute(scheduler=scheduler)
         return frame.to_dask_array(lengths=tuple(lengths))
+
+
+def _first_rows(frame: Any, scheduler: Any) -> Any:
+    """A pandas frame that shows what the columns hold. Only objects need to be computed for that."""
+    if any(dtype.kind == "O" and "str" not in dtype.name for dtype in frame.dtypes):
+        for number in range(frame.npartitions):
+            rows = frame.get_partition(number).compute(scheduler=scheduler)
+            if len(rows):
+                return rows
+    return frame._meta
 
 
 def _holds_lists(column: Any, scheduler: Any) -> bool:

@@ -12,7 +12,7 @@ from scipy.special import bdtrc
 from .. import _frames, _inputs, _native, _search
 from .._progress import Progress, part, reporting
 from ._nearest import MAX_CANDIDATES, Batch, Corpus, Scan
-from ._partitions import Partition, partitions_of
+from ._partitions import Partition, partitions_of, vector_columns
 
 # Enough to repay the preparation of a partition's rows, which each task repeats.
 _QUERIES_PER_TASK = 1024
@@ -46,10 +46,12 @@ def search(
     ([[1, 2]], [[1.0, 0.8]])
     """
     metric = _inputs.check_metric(metric)
-    queries = _inputs.in_order_of(_frames.column_names(corpus), "queries", queries)
     k = _inputs.integer("k", k, 1)
 
     with reporting(progress, "search") as report:
+        corpus, queries = _frames.read_each(corpus=corpus, queries=queries)
+        corpus = vector_columns("corpus", corpus, scheduler)
+        queries = vector_columns("queries", queries, scheduler, _frames.column_names(corpus))
         partitions = partitions_of("corpus", corpus, scheduler)
         blocks = partitions_of("queries", queries, scheduler, vector=True)
         count = blocks[-1].span.stop

@@ -11,11 +11,11 @@ from sklearn.cluster import DBSCAN as OriginalDBSCAN
 from sklearn.utils.validation import check_array, validate_data
 
 from .. import _native
-from .._dlpack import from_dlpack
 from .._engine import engine
 from .._inputs import Matrix, choice, comparable, decimal_text, integer, threshold_text
 from .._recall import Report, Target, recall_target
 from ._parameters import ALGORITHMS, radius_as_threshold, resolve_metric, resolve_threads
+from ._tables import for_validation
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
@@ -94,7 +94,7 @@ class DBSCAN(ClusterMixin, BaseEstimator):
         if target and metric == "precomputed":
             raise ValueError(f"recall: got {self.recall}, expected None for precomputed distances")
 
-        X = validate_data(self, from_dlpack("X", X), accept_sparse="csr")
+        X = validate_data(self, for_validation(X), accept_sparse="csr")
         weights = None if sample_weight is None else _checked_weights(sample_weight, X.shape[0])
         report = None
         if metric == "precomputed":

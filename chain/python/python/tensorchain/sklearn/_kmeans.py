@@ -18,6 +18,7 @@ from .._inputs import Int8Rows, Matrix, as_dense, as_rows, choice, integer, is_s
 from .._kmeans import KMeansResult, kmeans
 from .._pairs import distances
 from .._search import Neighbors, search
+from ._tables import for_validation
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -212,7 +213,7 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
             return X
         # Repeated entries of a sparse matrix must not be added up in a narrow type.
         dtypes = _FLOATS if is_sparse(X) else _FLOATS + _NARROW
-        return validate_data(self, from_dlpack("X", X), accept_sparse="csr", dtype=dtypes, reset=reset)
+        return validate_data(self, for_validation(X), accept_sparse="csr", dtype=dtypes, reset=reset)
 
     def _nearest(self, X: Matrix) -> Neighbors:
         X = self._rows(X)

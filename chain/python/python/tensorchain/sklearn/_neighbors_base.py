@@ -11,11 +11,11 @@ from sklearn.metrics import DistanceMetric
 from sklearn.neighbors import BallTree, KDTree, sort_graph_by_row_values
 from sklearn.utils.validation import check_is_fitted, validate_data
 
-from .._dlpack import from_dlpack
 from .._inputs import Matrix, as_array, choice, integer
 from .._recall import Target, recall_target
 from ._parameters import ALGORITHMS, check_radius, resolve_metric, resolve_threads
 from ._searchers import PrecomputedSearcher, RowSearcher, concatenate_lists, split_lists
+from ._tables import for_validation
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
@@ -105,7 +105,7 @@ class NeighborsBase(BaseEstimator):
 
     def _validated(self, X: Matrix, metric: str, reset: bool) -> Matrix:
         """The rows are rounded here and not by scikit-learn, which would not warn."""
-        X = from_dlpack("X", X)
+        X = for_validation(X)
         rows = validate_data(self, X, accept_sparse="csr", dtype=_FLOATS, reset=reset)
         if metric == "precomputed":
             return sort_graph_by_row_values(rows, copy=True) if issparse(rows) else rows

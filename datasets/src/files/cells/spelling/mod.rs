@@ -3,12 +3,11 @@
 //! Every format and Python's data frames come through [`CellType::spell`]. `docs/reference/datasets.md` has the table
 //! of spellings. Ids and stored values have [their own](super::id_spelling).
 
+mod nested;
 mod number;
 mod time;
 
-use std::borrow::Cow;
-
-use super::field::{Field, Scalar, items};
+use super::field::{Field, Scalar};
 use super::marks::Mark;
 use crate::text::json_text;
 
@@ -63,7 +62,7 @@ impl CellType {
             Self::Boolean if matches!(&**text, "True" | "TRUE" | "False" | "FALSE") => {
                 text.make_ascii_lowercase()
             }
-            Self::Nested if text.contains('\\') && json_text::is_nested(text) => unescape_nested(text),
+            Self::Nested if json_text::is_nested(text) => *text = nested::canonical(text),
             Self::Boolean | Self::Nested | Self::Text | Self::Missing => {}
         }
     }
@@ -96,19 +95,14 @@ impl Field {
     #[inline]
     pub(crate) fn spell(&mut self) -> CellType {
         let Some(text) = &mut self.text else { return CellType::Missing };
-        let is_other_time = self.marks.has(Mark::OtherTime);
-
-        if self.kind.is_list {
-            spell_list(text, self.kind.scalar, is_other_time);
-        }
         if self.kind.is_list || (self.kind.scalar == Scalar::Json && text.starts_with(['[', '{'])) {
-            unescape_nested(text);
+            *text = nested::canonical(text);
             return CellType::Nested;
         }
         if self.marks.has(Mark::Escaped) {
             *text = json_text::unescape(text).into_owned();
         }
-        spell_scalar(text, self.kind.scalar, is_other_time)
+        spell_scalar(text, self.kind.scalar, self.marks.has(Mark::OtherTime))
     }
 
     /// Takes the text out of the cell. That of a null is empty.
@@ -121,12 +115,6 @@ impl Field {
     }
 }
 
-fn unescape_nested(json: &mut String) {
-    if let Cow::Owned(unescaped) = json_text::unescape_nested(json) {
-        *json = unescaped;
-    }
-}
-
 #[inline]
 fn spell_scalar(text: &mut String, scalar: Scalar, is_other_time: bool) -> CellType {
     let cell_type = match scalar {
@@ -134,7 +122,6 @@ fn spell_scalar(text: &mut String, scalar: Scalar, is_other_time: bool) -> CellT
         Scalar::Null => return CellType::Missing,
         Scalar::Boolean => return CellType::Boolean,
         Scalar::Integer if text != "-0" => return CellType::NUMBER,
-        Scalar::Json if text.starts_with(['[', '{']) => return CellType::Text,
         Scalar::Json => CellType::of_decimal(text),
         // JSON tells a decimal from a float only by zeros that no float is printed with.
         Scalar::Double if text.ends_with('0') && !text.ends_with(".0") && !text.contains(['e', 'E']) => {
@@ -145,20 +132,4 @@ fn spell_scalar(text: &mut String, scalar: Scalar, is_other_time: bool) -> CellT
     };
     cell_type.spell(text);
     cell_type
-}
-
-/// Spells the items of a list, which is JSON.
-fn spell_list(list: &mut String, scalar: Scalar, is_other_time: bool) {
-    if matches!(scalar, Scalar::Text | Scalar::Integer) && !is_other_time {
-        return;
-    }
-
-    let spell_item = |json: &str| {
-        let unquoted = json.strip_circumfix('"', '"');
-        let mut item = unquoted.unwrap_or(json).to_owned();
-        spell_scalar(&mut item, scalar, is_other_time);
-        if unquoted.is_some() { format!("\"{item}\"") } else { item }
-    };
-    let spelled: Vec<String> = items(list).into_iter().map(spell_item).collect();
-    *list = format!("[{}]", spelled.join(","));
 }

@@ -44,7 +44,12 @@ impl ArrowFile {
             }
             let batches: Batches =
                 Box::new(reader.filter(|batch| !batch.as_ref().is_ok_and(|batch| batch.num_rows() == 0)));
-            Ok(Self { schema, leaves, batches: batches.peekable() })
+            let mut file = Self { schema, leaves, batches: batches.peekable() };
+            if source.has_inner_columns {
+                let fields = columnar::json_fields(&mut file)?;
+                file.leaves.extend(fields);
+            }
+            Ok(file)
         })
     }
 }

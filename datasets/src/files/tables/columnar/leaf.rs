@@ -1,6 +1,6 @@
 //! The columns of a table as users name them: top-level columns, or the fields within them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 
 use arrow_array::ArrayRef;
@@ -44,6 +44,8 @@ pub(crate) struct Leaf {
     lists: usize,
     /// A field beside others is half of something else, such as the values of a sparse vector.
     pub(crate) has_siblings: bool,
+    /// The field to take from values of the type JSON.
+    json_field: Option<String>,
 }
 
 impl Leaf {
@@ -71,6 +73,28 @@ impl Leaf {
         }
     }
 
+    /// Whether it has values of the type JSON, whose fields no schema names.
+    pub(super) fn holds_json(&self) -> bool {
+        self.field.extension_type_name() == Some(extension::JSON)
+    }
+
+    /// A leaf for each field that its JSON has in the first rows of its top-level column.
+    pub(super) fn json_fields(&self, head: &ArrayRef) -> Result<Vec<Self>, Fault> {
+        let mut names = BTreeSet::new();
+        for row in 0..head.len().min(text::SAMPLE_ROWS) {
+            let json = self.compared(head, row)?.text.unwrap_or_default();
+            // A value that is no JSON has no fields.
+            let _ = text::list_fields::for_each_name(&json, &mut |name| {
+                names.insert(name.to_owned());
+                Ok(())
+            });
+        }
+
+        let leaf =
+            |name| Self { name: format!("{}.{name}", self.name), json_field: Some(name), ..self.clone() };
+        Ok(names.into_iter().map(leaf).collect())
+    }
+
     fn roots(schema: &Schema) -> impl Iterator<Item = Self> {
         schema.fields().iter().enumerate().map(|(root, field)| Self {
             name: field.name().clone(),
@@ -80,6 +104,7 @@ impl Leaf {
             field: field.clone(),
             lists: 0,
             has_siblings: false,
+            json_field: None,
         })
     }
 
@@ -150,20 +175,44 @@ impl Leaf {
         Value::find(&**root, row, &self.root_field, &self.path)
     }
 
+    /// Whether it is a whole top-level column.
+    pub(super) const fn is_root(&self) -> bool {
+        self.path.is_empty()
+    }
+
     /// The items of a row's list, unless that is null.
     pub(super) fn items(&self, root: &ArrayRef, row: usize) -> Option<ArrayRef> {
         self.value(root, row)?.items()
     }
 
+    /// The cell as it is stored.
     pub(super) fn field(&self, root: &ArrayRef, row: usize) -> Result<Field, Fault> {
-        let field = self.value(root, row).map_or(Some(Field::default()), Value::cell).ok_or_else(|| {
-            Fault::content(format!(
-                "column `{}` has the type {}, which can only be copied to another Arrow file",
-                self.name,
-                self.value_type()
-            ))
-        })?;
-        Ok(field.marked_if(!self.path.is_empty(), Mark::Flattened))
+        let field = self.value(root, row).map_or(Some(Field::default()), Value::cell);
+        Ok(field.ok_or_else(|| self.unread_type())?.marked_if(!self.path.is_empty(), Mark::Flattened))
+    }
+
+    /// The cell as JSON Lines would hold it.
+    pub(super) fn compared(&self, root: &ArrayRef, row: usize) -> Result<Field, Fault> {
+        // In Parquet, the only field of a struct has the name of its column.
+        let path = if self.name == *self.root_field.name() { &[] } else { &*self.path };
+        let value = Value::find(&**root, row, &self.root_field, path);
+        let field =
+            value.map_or(Some(Field::default()), Value::compared).ok_or_else(|| self.unread_type())?;
+        Ok(match (&self.json_field, &field.text) {
+            (Some(name), Some(json)) => {
+                Field::of_json(&text::list_fields::select(json, name).unwrap_or_default())
+            }
+            _ => field,
+        })
+    }
+
+    #[cold]
+    fn unread_type(&self) -> Fault {
+        Fault::content(format!(
+            "column `{}` has the type {}, which can only be copied to another Arrow file",
+            self.name,
+            self.value_type()
+        ))
     }
 
     /// The cell, spelled as an id.

@@ -2,6 +2,7 @@
 //! gives the same rows from either.
 
 mod ids;
+mod in_memory;
 mod leaf;
 #[cfg(feature = "parquet")]
 mod stored;
@@ -10,6 +11,7 @@ mod values;
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::SchemaRef;
 
+pub use self::in_memory::{ArrowNumbers, ArrowTable};
 pub(crate) use self::leaf::{Leaf, Split};
 #[cfg(feature = "parquet")]
 pub(crate) use self::stored::{StoredRows, StoredType};
@@ -64,6 +66,18 @@ pub(crate) fn columns(file: &mut impl Columnar) -> Vec<Column> {
         column
     };
     leaves.iter().map(column).collect()
+}
+
+/// The fields within the columns of the type JSON, by their first rows.
+pub(crate) fn json_fields(file: &mut impl Columnar) -> Result<Vec<Leaf>, Fault> {
+    let holders = Vec::from_iter(file.leaves().iter().filter(|leaf| leaf.holds_json()).cloned());
+    let mut fields = Vec::new();
+    for leaf in holders {
+        if let Some(head) = file.head(leaf.root) {
+            fields.append(&mut leaf.json_fields(&head)?);
+        }
+    }
+    Ok(fields)
 }
 
 fn pandas_metadata(file: &impl Columnar) -> serde_json::Value {
@@ -173,14 +187,17 @@ pub(crate) fn scan(
     purpose: Purpose,
     visit: &mut Visit<'_>,
 ) -> Result<(), Fault> {
-    let is_id = |at: usize| matches!(purpose, Purpose::Texts(texts) if at >= texts);
     let mut fields = Vec::new();
     for_each_batch(file, wanted, |arrays, rows| {
         for row in 0..rows {
             let mut meter = Meter::default();
             fields.clear();
             for (at, (leaf, array)) in arrays.iter().enumerate() {
-                let field = if is_id(at) { leaf.id(array, row) } else { leaf.field(array, row) }?;
+                let field = match purpose {
+                    Purpose::Texts(texts) | Purpose::Stored(texts) if at >= texts => leaf.id(array, row),
+                    Purpose::Texts(_) => leaf.compared(array, row),
+                    _ => leaf.field(array, row),
+                }?;
                 meter.push(&mut fields, field.text.as_ref().map_or(0, String::len), field)?;
             }
             visit(&mut fields)?;

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{
     ArrowPrimitiveType, Decimal32Type, Decimal64Type, Decimal128Type, Decimal256Type, Float16Type,
-    Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type, UInt16Type, UInt32Type,
-    UInt64Type,
+    Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, IntervalDayTimeType,
+    IntervalMonthDayNanoType, IntervalYearMonthType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
 use arrow_array::{Array, ArrayRef, downcast_run_array};
-use arrow_schema::{DataType, FieldRef, TimeUnit};
+use arrow_schema::{DataType, FieldRef, IntervalUnit, TimeUnit};
+use serde_json::value::RawValue;
 
 use crate::files::cells::field::{Field, Scalar, hex};
 use crate::files::cells::marks::Mark;
@@ -19,6 +20,7 @@ use crate::files::rows::rounding::Number;
 /// The names of extension types. Ours describe Parquet columns that no Arrow type holds whole.
 pub(crate) mod extension {
     pub(crate) const UUID: &str = "arrow.uuid";
+    pub(crate) const JSON: &str = "arrow.json";
     pub(crate) const PERIOD: &str = "pandas.period";
     /// Text that is not checked to be UTF-8.
     pub(crate) const TEXT: &str = "tensorchain.text";
@@ -39,7 +41,7 @@ pub(super) struct Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    /// Follows dictionaries, runs and the fields in `path`, as far as the first list. `None` for a null on the way.
+    /// Follows dictionaries, runs, unions and the fields in `path`, as far as the first list. `None` for a null on the way.
     pub(super) fn find(
         array: &'a dyn Array,
         at: usize,
@@ -56,6 +58,11 @@ impl<'a> Value<'a> {
                 let dictionary = array.as_any_dictionary();
                 let key = Self { array: dictionary.keys(), at, field, path }.number()?;
                 Self::find(&**dictionary.values(), key.to_f64() as usize, field, path)
+            }
+            (DataType::Union(fields, _), _) => {
+                let union = array.as_union();
+                let (id, field) = fields.iter().find(|&(id, _)| id == union.type_id(at))?;
+                Self::find(&**union.child(id), union.value_offset(at), field, path)
             }
             _ => downcast_run_array!(
                 array => Self::find(&**array.values(), array.get_physical_index(at), field, path),
@@ -128,8 +135,24 @@ impl<'a> Value<'a> {
 
     /// `None` for a type that is not read.
     pub(super) fn cell(self) -> Option<Field> {
+        self.cell_with(|inner| inner.cell())
+    }
+
+    /// As [`cell`](Self::cell), but a value of the type JSON is what it denotes, as it is in JSON Lines.
+    pub(super) fn compared(self) -> Option<Field> {
+        let cell = self.cell_with(|inner| inner.compared())?;
+        Some(match &cell.text {
+            Some(json) if self.is(extension::JSON) && serde_json::from_str::<&RawValue>(json).is_ok() => {
+                Field::of_json(json.trim_ascii())
+            }
+            _ => cell,
+        })
+    }
+
+    /// `of_inner` makes the cells of a list's items and of a struct's fields.
+    fn cell_with(self, of_inner: fn(Value<'_>) -> Option<Field>) -> Option<Field> {
         let Self { array, at, path, .. } = self;
-        let inner = |value: Option<Value<'_>>| value.map_or(Some(Field::default()), Value::cell);
+        let inner = |value: Option<Value<'_>>| value.map_or(Some(Field::default()), of_inner);
         let cell = match array.data_type() {
             DataType::Boolean => Field::new(Scalar::Boolean, array.as_boolean().value(at).to_string()),
             DataType::Utf8 => Field::new(Scalar::Text, array.as_string::<i32>().value(at)),
@@ -146,6 +169,7 @@ impl<'a> Value<'a> {
             }
             DataType::Time32(unit) | DataType::Time64(unit) => Field::of_clock(self.ticks(), per_day(*unit)),
             DataType::Duration(unit) => Field::of_duration(0, 0, self.ticks(), per_day(*unit)),
+            DataType::Interval(unit) => self.cell_of_interval(*unit),
             DataType::Struct(fields) => {
                 let members = fields.iter().zip(array.as_struct().columns());
                 let members = members.map(|(field, child)| {
@@ -165,9 +189,25 @@ impl<'a> Value<'a> {
         Some(cell.marked_if(self.field.extension_type_name().is_some(), Mark::Stored))
     }
 
+    fn cell_of_interval(self, unit: IntervalUnit) -> Field {
+        let Self { array, at, .. } = self;
+        let (months, days, nanoseconds) = match unit {
+            IntervalUnit::YearMonth => (array.as_primitive::<IntervalYearMonthType>().value(at), 0, 0),
+            IntervalUnit::DayTime => {
+                let value = array.as_primitive::<IntervalDayTimeType>().value(at);
+                (0, value.days, i64::from(value.milliseconds) * 1_000_000)
+            }
+            IntervalUnit::MonthDayNano => {
+                let value = array.as_primitive::<IntervalMonthDayNanoType>().value(at);
+                (value.months, value.days, value.nanoseconds)
+            }
+        };
+        Field::of_duration(months.into(), days.into(), nanoseconds, per_day(TimeUnit::Nanosecond))
+    }
+
     fn cell_of_bytes(self, bytes: &[u8]) -> Field {
         match (self.field.extension_type_name(), bytes.as_chunks()) {
-            (Some(extension::TEXT), _) if let Ok(text) = str::from_utf8(bytes) => {
+            (Some(extension::TEXT | extension::JSON), _) if let Ok(text) = str::from_utf8(bytes) => {
                 Field::new(Scalar::Text, text)
             }
             (Some(extension::UUID), _) if bytes.len() == 16 => {
@@ -175,8 +215,9 @@ impl<'a> Value<'a> {
                 Field::new(Scalar::Text, groups.join("-")).marked(Mark::Uuid)
             }
             (Some(extension::INTERVAL), (&[months, days, millis], _)) => {
-                let [months, days, millis] = [months, days, millis].map(u32::from_le_bytes);
-                Field::of_duration(months, days, millis.into(), per_day(TimeUnit::Millisecond))
+                let [months, days, millis] =
+                    [months, days, millis].map(|part| u32::from_le_bytes(part).into());
+                Field::of_duration(months, days, millis, per_day(TimeUnit::Millisecond))
             }
             _ => Field::of_bytes(bytes),
         }

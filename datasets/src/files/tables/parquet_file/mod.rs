@@ -84,7 +84,12 @@ impl ParquetFile {
             if source.has_inner_columns {
                 Leaf::add_inner_columns(metadata.schema(), &mut leaves);
             }
-            Ok(Self { file: source.open()?, metadata, leaves, roots, groups: 0..usize::MAX })
+            let mut file = Self { file: source.open()?, metadata, leaves, roots, groups: 0..usize::MAX };
+            if source.has_inner_columns {
+                let fields = columnar::json_fields(&mut file)?;
+                file.leaves.extend(fields);
+            }
+            Ok(file)
         })
     }
 

@@ -88,7 +88,8 @@ fn decoded_field(default: &Field, stored: &ColumnDescriptor, declared: Option<&L
         (other, _) => other.clone(),
     };
     let name = match (stored.logical_type_ref(), stored.converted_type()) {
-        (_, ConvertedType::UTF8 | ConvertedType::JSON | ConvertedType::ENUM) => Some(extension::TEXT),
+        (_, ConvertedType::UTF8 | ConvertedType::ENUM) => Some(extension::TEXT),
+        (_, ConvertedType::JSON) => Some(extension::JSON),
         (_, ConvertedType::INTERVAL) => Some(extension::INTERVAL),
         (Some(LogicalType::Uuid), _) => Some(extension::UUID),
         (None, _) if matches!(data_type, DataType::Timestamp(..)) => Some(extension::LEGACY_TIMESTAMP),

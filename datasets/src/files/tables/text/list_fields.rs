@@ -8,7 +8,7 @@ use crate::files::cells::non_finite::replace_non_finite;
 use crate::files::error::Fault;
 
 /// Calls `take` with the name of each field in a JSON value, at any depth and with repeats.
-pub(super) fn for_each_name(
+pub(crate) fn for_each_name(
     value: &str,
     take: &mut dyn FnMut(&str) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
@@ -16,7 +16,7 @@ pub(super) fn for_each_name(
 }
 
 /// The JSON of the field with this name, in lists like those on the way to it. An item without it gives a null.
-pub(super) fn select(object: &str, name: &str) -> Option<String> {
+pub(crate) fn select(object: &str, name: &str) -> Option<String> {
     select_below(&with_finite_numbers(object), name, MAX_DEPTH)
 }
 

@@ -12,7 +12,7 @@ mod delimiter;
 mod json;
 mod json_row;
 mod jsonl;
-mod list_fields;
+pub(crate) mod list_fields;
 mod long_strings;
 mod records;
 mod shape;
@@ -37,7 +37,7 @@ pub(crate) use texts::{copy_lines, find_header, scan_lines};
 use crate::memory::{fits_in_memory, shortage};
 
 /// The sample ends after this many rows or bytes.
-const SAMPLE_ROWS: usize = 1_000;
+pub(crate) const SAMPLE_ROWS: usize = 1_000;
 const SAMPLE_BYTES: usize = 2 << 20;
 /// The longest row. It bounds the memory that a file without line breaks can take.
 pub(crate) const MAX_ROW_BYTES: usize = 64 << 20;
