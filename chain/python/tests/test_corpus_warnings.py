@@ -1,11 +1,9 @@
 """Warnings where a correct result is probably not what was wanted, and their silence on ordinary input."""
 
-import json
 import re
 from pathlib import Path
 
 import pandas as pd
-import pyarrow.parquet as pq
 import pytest
 from corpora import FLAGS, RECORDS, as_lines, chat, write_corpus
 from tables import run
@@ -61,17 +59,6 @@ def test_a_shard_that_loses_all_rows_is_named(mode: str) -> None:
     Path("corpus/z.jsonl").write_bytes(as_lines(RECORDS[:2]))
     [warning] = run(".", f"dedupe corpus {FLAGS} {mode} --out clean/")["warnings"]
     assert "lose all their rows (1 in all, first: z.jsonl)" in warning
-
-
-@pytest.mark.parametrize(("out", "written"), [("clean/", "clean/a.parquet"), ("b.parquet", "b.parquet")])
-def test_a_lost_index_gets_a_warning_and_leaves_no_wrong_range(out: str, written: str) -> None:
-    pd.DataFrame(RECORDS[:5], index=pd.RangeIndex(1000, 1005, name="doc")).to_parquet("a.parquet")
-    [warning] = run(".", f"dedupe a.parquet {FLAGS} --out {out}")["warnings"]
-    assert "the index `doc` is stored as a range" in warning
-
-    assert json.loads(pq.read_metadata(written).metadata[b"pandas"])["index_columns"] == []
-    assert pq.read_schema(written).pandas_metadata["index_columns"] == []
-    assert pd.read_parquet(written).equals(pd.DataFrame(RECORDS[:3] + RECORDS[4:5]))
 
 
 def test_a_shard_that_loses_no_row_keeps_its_index() -> None:

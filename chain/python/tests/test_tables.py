@@ -31,10 +31,7 @@ def names_column(warnings, name):
 )
 def test_a_kept_cell_is_unchanged_or_a_warning_names_its_column(tmp_path, source, target, seed):
     write(generate(seed), tmp_path / f"in.{source}")
-    nesting = "--keep-nesting" if seed == 2 else ""
-    warnings = run(tmp_path, f"dedupe in.{source} --text plain_name --threshold 1 --out out.{target} {nesting}")[
-        "warnings"
-    ]
+    warnings = run(tmp_path, f"dedupe in.{source} --text plain_name --threshold 1 --out out.{target}")["warnings"]
     before, after = read(tmp_path / f"in.{source}"), read(tmp_path / f"out.{target}")
     for name, cells in before.items():
         if names_column(warnings, name):
@@ -46,13 +43,10 @@ def test_a_kept_cell_is_unchanged_or_a_warning_names_its_column(tmp_path, source
 
 
 @pytest.mark.parametrize("source", ["parquet", "arrow"])
-def test_nesting_is_kept_on_request(tmp_path, source):
+def test_nesting_is_kept(tmp_path, source):
     table = generate(0).select(["plain_name", "point", "wrapped", "route", "grid"])
     write(table, tmp_path / f"in.{source}")
-    command = f"dedupe in.{source} --text plain_name --threshold 1 --out out.jsonl"
-    assert "--keep-nesting" in run(tmp_path, command)["warnings"][0]
-    assert {"point.x", "route.list.element.x" if source == "parquet" else "route"} < set(read(tmp_path / "out.jsonl"))
-    assert run(tmp_path, f"{command} --keep-nesting")["warnings"] == []
+    assert run(tmp_path, f"dedupe in.{source} --text plain_name --threshold 1 --out out.jsonl")["warnings"] == []
     assert same(read(tmp_path / "out.jsonl"), table.take(KEPT).to_pydict())
 
 

@@ -11,7 +11,7 @@ import pandas as pd
 import pytest
 import xlsxwriter
 from nodes import TOOLS
-from tables import run
+from tables import read, run
 
 import tensorchain as tc
 
@@ -49,12 +49,13 @@ def test_hidden_cells_links_and_comments_are_named(tmp_path: Path, saved_by: str
 
 
 @pytest.mark.parametrize("target", ["xlsx", "parquet", "jsonl"])
-def test_texts_that_become_one_number_are_named(tmp_path: Path, target: str) -> None:
+def test_texts_that_would_become_one_number_stay_texts(tmp_path: Path, target: str) -> None:
     (tmp_path / "a.csv").write_text("name,section,version,price\nbolt,1.10,2,19.90\nnut,1.1,2.0,19.90\n")
     [warning] = run(tmp_path, f"dedupe a.csv {BY_NAME} --out out.{target}")["warnings"]
-    assert warning.startswith("columns `section`, `version`: distinct texts become the same number")
+    assert warning.startswith("columns `section`, `version`: the numbers are written as text")
+    assert read(tmp_path / f"out.{target}")["section"] == ["1.10", "1.1"]
     [warning] = run(tmp_path, f"pairs a.csv {BY_NAME} --keep section --out out.{target}")["warnings"]
-    assert "section`: distinct texts" in warning
+    assert "section`: the numbers are written as text" in warning
 
 
 @pytest.mark.parametrize(("date_1904", "last_day"), [(False, 2_958_465), (True, 2_957_003)])

@@ -145,9 +145,17 @@ pub(crate) fn decode(path: &Path, context: &mut Context<'_>) -> Result<(&'static
         }
     }
     let (mut name, mut whole, mut warnings) = ("", None, Vec::new());
+    let mut npy_parts = Some(Vec::new());
     for_each_part(path, &context.options.dialect, &mut warnings, &mut |source, is_part| {
         context.has_parts = is_part;
+        let part = source.path.clone();
         (name, whole) = decode_file(source, context)?;
+        match &mut npy_parts {
+            Some(parts) if name == "npy" => {
+                parts.extend(whole.iter().find(|rows| rows.rows() > 0).map(|_| part))
+            }
+            _ => npy_parts = None,
+        }
         if let Some(rows) = whole.take_if(|_| is_part) {
             append(&rows, context)?;
         }
@@ -165,6 +173,7 @@ pub(crate) fn decode(path: &Path, context: &mut Context<'_>) -> Result<(&'static
         }
     }
     context.warnings = warnings;
+    context.arrays.npy_parts = npy_parts.unwrap_or_default();
     Ok((name, rows))
 }
 

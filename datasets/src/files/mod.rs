@@ -27,7 +27,8 @@ use std::path::{Path, PathBuf};
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, NarrowRows, SparseBatch};
 
-pub use arrays::npy::{copy_npy, write_npy};
+pub use arrays::npy::write_npy;
+pub use arrays::npy_copy::copy_npy;
 pub use arrays::npz::write_npz;
 pub use arrays::other_arrays::Arrays;
 use cells::error_codes::is_error_code;
@@ -51,7 +52,7 @@ pub use rows::scaling::Scaling;
 pub use source::Dialect;
 #[doc(hidden)]
 pub use tables::columnar::{ArrowNumbers, ArrowTable};
-pub use tables::table::{Cells, Keys, Table};
+pub use tables::table::{Cells, KeepableColumns, KeptColumns, Keys, Table};
 pub use texts::{TextOptions, Texts, load_texts};
 
 pub use crate::memory::fits_in_memory;

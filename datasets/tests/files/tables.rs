@@ -53,7 +53,7 @@ fn as_json_lines(path: &Path, sheet: Option<&str>) -> (String, Vec<String>) {
     let (found, out) = (load_texts(path, &options).unwrap(), folder.write("out", b""));
     let table = found.table.unwrap();
     table.copy(&|_| true, File::create(&out).unwrap(), FileFormat::JsonLines).unwrap();
-    (std::fs::read_to_string(out).unwrap().replace('"', "'"), [found.warnings, table.omissions()].concat())
+    (std::fs::read_to_string(out).unwrap().replace('"', "'"), found.warnings)
 }
 
 #[test]
@@ -77,8 +77,9 @@ fn a_copy_changes_and_loses_nothing_silently() {
     let table = folder.0.path().join("table");
     std::fs::create_dir_all(table.join("year=2024")).unwrap();
     std::fs::copy(fixture("range.parquet"), table.join("year=2024/0.parquet")).unwrap();
-    let warnings = as_json_lines(&table, None).1;
-    assert!(warnings[0].contains("`year`") && warnings[1].contains("`customer`"), "{warnings:?}");
+    let (lines, warnings) = as_json_lines(&table, None);
+    assert!(lines.lines().all(|line| line.contains(",'year':2024,'customer':")), "{lines}");
+    assert_eq!(warnings, [""; 0]);
 }
 
 #[test]

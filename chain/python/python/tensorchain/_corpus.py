@@ -69,7 +69,7 @@ def dedupe_files(
     threads: int | None = None,
     progress: Progress = False,
 ) -> DeduplicatedFiles:
-    """Drops the near-duplicate documents or vectors of JSON Lines or Parquet files, which may be larger than memory.
+    """Drops the near-duplicate documents or vectors of JSON Lines, Parquet or Arrow files that may exceed memory.
 
     The answer is that of `dedupe` on the vectors, or on the texts with `shingles`, whatever the budget, the shards and
     the threads. After an error or Ctrl-C, `out` is as it was.

@@ -12,7 +12,6 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use tensor_datasets::ShingleOptions;
 use tensor_datasets::files::Dialect;
-use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::tasks::RecallReport;
 use tensor_datasets::tasks::corpus::{
     Corpus, CorpusError, DedupeOptions, Duplicate, FINDING_SHARE, Labels, OutputFolder, Row,
@@ -112,7 +111,7 @@ impl Request {
         warnings.extend(found.shared_passage_warning(&control.part(0.0)).map_err(failed)?);
 
         let written = match &output {
-            Some(Output::File(out)) => out.write_corpus(&corpus, &found, false, control),
+            Some(Output::File(out)) => out.write_corpus(&corpus, &found, control),
             Some(Output::Shards(folder)) => found.write_shards(folder, control),
             None => Ok(Vec::new()),
         };
@@ -183,7 +182,7 @@ impl Request {
         }
 
         let inputs: Vec<&Path> = self.paths.iter().map(PathBuf::as_path).collect();
-        let out = Destination::open("out:", path, FileFormat::TABLES, &inputs).map_err(unwritable)?;
+        let out = Destination::open("out:", path, &corpus.formats(), &inputs).map_err(unwritable)?;
         corpus.check_copy(out.format()).map_err(|error| self.exception(error))?;
         Ok(Output::File(out))
     }

@@ -5,6 +5,7 @@
 pub(super) mod bin;
 pub(super) mod hdf5;
 pub(super) mod npy;
+pub(super) mod npy_copy;
 pub(super) mod npz;
 pub(super) mod other_arrays;
 pub(super) mod quantized;

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
@@ -20,12 +20,19 @@ pub struct Arrays {
     /// The one that holds dense vectors.
     pub vectors: Option<String>,
     pub others: Vec<String>,
+    /// The files that have rows, if all are `.npy`.
+    pub(crate) npy_parts: Vec<PathBuf>,
 }
 
 impl Arrays {
     pub(crate) fn new<'a>(vectors: Option<&str>, all: impl Iterator<Item = &'a str>) -> Self {
         let others = all.filter(|&name| Some(name) != vectors).map(str::to_owned).collect();
-        Self { vectors: vectors.map(str::to_owned), others }
+        Self { vectors: vectors.map(str::to_owned), others, npy_parts: Vec::new() }
+    }
+
+    /// Like [`copy_npy`](crate::files::copy_npy), also for the parts of a folder if they have one type.
+    pub fn copy_npy(&self, keep: &dyn Fn(usize) -> bool, to: File) -> io::Result<bool> {
+        super::npy_copy::copy_parts(&self.npy_parts, keep, to)
     }
 
     /// Adds the other arrays of the `.npz` at `path` to the archive `to`, in their own types. Those with an entry for

@@ -29,7 +29,6 @@ pub(crate) enum Mark {
     Nested,
     /// The stored form of a value whose meaning is not known here.
     Stored,
-    Flattened,
     Renamed,
     BeyondExcel,
     /// It comes with all that a workbook needs to show it again.

@@ -30,4 +30,6 @@ pub(crate) enum Encoding {
     #[cfg(feature = "parquet")]
     Parquet,
     Arrow,
+    /// Only a shard of vectors, whose rows are counted and copied. It has no columns.
+    Npy,
 }

@@ -2,11 +2,13 @@
 //!
 //! `files/format.rs` picks the decoder. It reads the vectors or the texts, and a `table` serves the other columns later.
 
+pub(super) mod added_columns;
 pub(super) mod arrow_file;
 pub(super) mod columnar;
 pub(super) mod encoding;
 #[cfg(feature = "parquet")]
 pub(super) mod parquet_file;
+pub(crate) mod range_index;
 pub(crate) mod shards;
 pub(super) mod table;
 pub(super) mod text;

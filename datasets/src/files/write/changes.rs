@@ -23,6 +23,16 @@ impl Heading {
             .add_if(!is_text && !marks.has(Mark::Nested) && !fits_excel(*kind, text), Mark::BeyondExcel);
     }
 
+    /// Gives the column a type in which `format` rounds no integer. The other formats write digits.
+    pub(crate) fn keep_digits_in(&mut self, format: FileFormat) {
+        if format == FileFormat::Parquet
+            && self.kind.scalar == Scalar::Double
+            && self.marks.has(Mark::LongInteger)
+        {
+            self.kind = Scalar::Json.into();
+        }
+    }
+
     /// Warnings that name the columns whose cells `format` does not hold as they are, and say what changes.
     #[must_use]
     pub fn warnings(headings: &[Self], format: FileFormat) -> Vec<String> {
@@ -60,12 +70,10 @@ fn changes(heading: &Heading, format: FileFormat, keeps_sheet: bool) -> impl Ite
     let is_text = !heading.kind.is_list && matches!(scalar, Scalar::Null | Scalar::Text);
     [
         (has(Renamed), "the name is taken by another column, so `_` is appended"),
-        (has(Flattened), "nested values are split into a column for each field; --keep-nesting keeps them whole"),
         (has(Map), "maps are written as lists of keys and values"),
         (has(Nested) && (csv || excel || (parquet && scalar == Scalar::Json)), "lists and objects are written as JSON text"),
         (has(Typed) && typed && is_text, "the cells have several types, and all are written as text"),
         (!has(Nested) && parquet && scalar == Scalar::Json, "decimals and long numbers are written as text, to keep every digit"),
-        (has(LongInteger) && parquet && scalar == Scalar::Double, "long integers among fractions are rounded to float64"),
         (has(BeyondExcel) && excel && typed && !is_text, "numbers and times that Excel cannot hold exactly are written as text"),
         (has(NotFinite) && (json || has(Nested)), "NaN and infinity are written as null"),
         (has(NotAvailable) && typed && !is_text, "`NA` is written as a missing value"),
@@ -91,8 +99,7 @@ fn changes(heading: &Heading, format: FileFormat, keeps_sheet: bool) -> impl Ite
         (has(HiddenColumn) && !keeps_sheet, "hidden cells are copied, and become visible"),
         (has(Link), "links are written as their text, without their address"),
         (has(Comment), "comments are not copied"),
-        (has(Collision) && typed && !is_text && !(parquet && scalar == Scalar::Json),
-            "distinct texts become the same number, as 1.10 and 1.1 do; .csv keeps them apart"),
+        (has(Collision), "the numbers are written as text, because distinct ones would become equal, as 1.10 and 1.1 do"),
     ]
     .into_iter()
     .filter_map(|(applies, change)| applies.then_some(change))

@@ -21,6 +21,8 @@ mod excel_table;
 mod format;
 mod matrix;
 #[cfg(feature = "parquet")]
+mod parquet_arrays;
+#[cfg(feature = "parquet")]
 mod parquet_fields;
 #[cfg(feature = "parquet")]
 mod parquet_table;
@@ -33,6 +35,10 @@ pub(super) mod zip_output;
 pub use csv_table::looks_like_formula;
 pub use format::FileFormat;
 pub use matrix::{write_int8, write_matrix};
+#[cfg(feature = "parquet")]
+pub(super) use parquet_arrays::{
+    ArrayColumn, ArrayTable, ArrayType, array_bytes, float_bytes_in_list, rebuilt_type,
+};
 #[cfg(feature = "parquet")]
 pub(super) use parquet_table::io_error as parquet_io_error;
 pub use record::{Cell, Column, ColumnType, Record};

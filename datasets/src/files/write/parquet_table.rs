@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
+use ::parquet::arrow::{add_encoded_arrow_schema_to_metadata, parquet_to_arrow_schema};
 use ::parquet::basic::Compression;
 use ::parquet::data_type::{DoubleType, FloatType, Int64Type};
 use ::parquet::errors::ParquetError;
@@ -11,8 +12,10 @@ use ::parquet::file::metadata::KeyValue;
 use ::parquet::file::properties::WriterProperties;
 use ::parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use ::parquet::schema::parser::parse_message_type;
-use ::parquet::schema::types::Type as Schema;
+use ::parquet::schema::types::{SchemaDescriptor, TypePtr};
+use arrow_schema::Schema;
 
+use super::parquet_arrays::{ArrayColumn, ArrayType, root_type};
 use super::parquet_fields;
 use super::record::{Cell, Column, ColumnType};
 use super::text_buffer::TextBuffer;
@@ -22,15 +25,29 @@ use crate::memory::check_memory;
 /// The most that the library allocates to write a column, beside its pages.
 const BYTES_PER_COLUMN: u64 = 4 << 10;
 /// A row group is written once this many bytes are buffered.
-const ROW_GROUP_BYTES: usize = 16 << 20;
+pub(super) const ROW_GROUP_BYTES: usize = 16 << 20;
 /// A column of numbers is written plainly once its dictionary has this size. Ranks and labels fit. Row numbers and scores
 /// outgrow the library's limit too, and filling that dictionary first doubles the time of writing them.
 const NUMBER_DICTIONARY_BYTES: usize = 64 << 10;
 
+/// The position of a column of row numbers, and the input's column that those refer to.
+pub(crate) type KeptArrays = (usize, Arc<ArrayColumn>);
+
 pub(super) struct ParquetTable {
     writer: SerializedFileWriter<File>,
-    buffers: Vec<Buffer>,
+    columns: Vec<Values>,
     buffered_bytes: usize,
+}
+
+/// Where the values of a column come from.
+enum Values {
+    Buffer(Buffer),
+    /// They are taken from the input when the row group is written.
+    Arrays {
+        kind: ArrayType,
+        numbers: usize,
+        input: Arc<ArrayColumn>,
+    },
 }
 
 /// The values of one column in the current row group.
@@ -43,19 +60,45 @@ enum Buffer {
 }
 
 impl ParquetTable {
-    pub(super) fn new(file: File, columns: &[Column], headings: &[Heading]) -> io::Result<Self> {
+    /// `arrays` has an entry for each heading, or is empty.
+    pub(super) fn new(
+        file: File,
+        columns: &[Column],
+        headings: &[Heading],
+        arrays: &[Option<KeptArrays>],
+    ) -> io::Result<Self> {
         check_memory(headings.len() as u64 * BYTES_PER_COLUMN + ROW_GROUP_BYTES as u64)?;
-        let fields: String = columns.iter().map(schema_field).collect();
-        let schema = parse_message_type(&format!("message schema {{ {fields} }}")).map_err(io_error)?;
-        let all =
-            schema.get_fields().iter().cloned().map(Ok).chain(headings.iter().map(parquet_fields::schema));
-        let all = all.collect::<Result<_, _>>().map_err(io_error)?;
-        let schema = Schema::group_type_builder("schema").with_fields(all).build().map_err(io_error)?;
-        let properties = Arc::new(properties(columns));
-        let writer = SerializedFileWriter::new(file, Arc::new(schema), properties).map_err(io_error)?;
-        let others = headings.iter().map(|heading| Buffer::Fields(heading.kind, TextBuffer::default()));
-        let buffers = columns.iter().map(|column| Buffer::new(column.kind)).chain(others).collect();
-        Ok(Self { writer, buffers, buffered_bytes: 0 })
+        Self::start(file, columns, headings, arrays).map_err(io_error)
+    }
+
+    fn start(
+        file: File,
+        own: &[Column],
+        headings: &[Heading],
+        arrays: &[Option<KeptArrays>],
+    ) -> Result<Self, ParquetError> {
+        let fields: String = own.iter().map(schema_field).collect();
+        let mut fields = parse_message_type(&format!("message schema {{ {fields} }}"))?.get_fields().to_vec();
+        let mut columns: Vec<Values> =
+            own.iter().map(|column| Values::Buffer(Buffer::new(column.kind))).collect();
+        for (at, heading) in headings.iter().enumerate() {
+            if let Some(Some((numbers, input))) = arrays.get(at) {
+                let kind = input.kind.renamed(&heading.name)?;
+                fields.push(kind.stored.clone());
+                columns.push(Values::Arrays { kind, numbers: *numbers, input: Arc::clone(input) });
+            } else {
+                fields.push(parquet_fields::schema(heading)?);
+                columns.push(Values::Buffer(Buffer::Fields(heading.kind, TextBuffer::default())));
+            }
+        }
+
+        let root = root_type(fields)?;
+        let mut properties = properties(own);
+        if arrays.iter().any(Option::is_some) {
+            add_encoded_arrow_schema_to_metadata(&declared_schema(&root, &columns)?, &mut properties);
+        }
+        let writer = SerializedFileWriter::new(file, root, Arc::new(properties))?;
+        Ok(Self { writer, columns, buffered_bytes: 0 })
     }
 
     pub(super) fn set_property(&mut self, name: &str, value: &str) {
@@ -63,13 +106,17 @@ impl ParquetTable {
     }
 
     pub(super) fn row(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
-        for (buffer, cell) in self.buffers.iter_mut().zip(cells) {
-            self.buffered_bytes += buffer.push(*cell);
-        }
-        for (buffer, field) in self.buffers[cells.len()..].iter_mut().zip(fields) {
-            if let Buffer::Fields(_, values) = buffer {
-                self.buffered_bytes += values.push(*field);
+        for (column, cell) in self.columns.iter_mut().zip(cells) {
+            if let Values::Buffer(buffer) = column {
+                self.buffered_bytes += buffer.push(*cell);
             }
+        }
+        for (column, field) in self.columns[cells.len()..].iter_mut().zip(fields) {
+            self.buffered_bytes += match column {
+                Values::Buffer(Buffer::Fields(_, values)) => values.push(*field),
+                Values::Buffer(_) => 0,
+                Values::Arrays { input, .. } => input.average_row_bytes(),
+            };
         }
         if self.buffered_bytes >= ROW_GROUP_BYTES {
             self.write_row_group().map_err(io_error)?;
@@ -86,16 +133,42 @@ impl ParquetTable {
 
     fn write_row_group(&mut self) -> Result<(), ParquetError> {
         let mut group = self.writer.next_row_group()?;
-        for buffer in &mut self.buffers {
-            let missing = || ParquetError::General("the schema has too few columns".to_owned());
-            let mut column = group.next_column()?.ok_or_else(missing)?;
-            buffer.write(&mut column)?;
-            buffer.clear();
-            column.close()?;
+        let mismatch = || ParquetError::General("the columns do not match the schema".to_owned());
+        for column in &self.columns {
+            match column {
+                Values::Buffer(buffer) => {
+                    let mut column = group.next_column()?.ok_or_else(mismatch)?;
+                    buffer.write(&mut column)?;
+                    column.close()?;
+                }
+                Values::Arrays { kind, numbers, input } => {
+                    let Some(Values::Buffer(Buffer::Integer(rows))) = self.columns.get(*numbers) else {
+                        return Err(mismatch());
+                    };
+                    kind.write(&input.take(rows)?, Compression::SNAPPY, &mut group)?;
+                }
+            }
+        }
+
+        for column in &mut self.columns {
+            if let Values::Buffer(buffer) = column {
+                buffer.clear();
+            }
         }
         self.buffered_bytes = 0;
         group.close().map(drop)
     }
+}
+
+/// The Arrow schema by which a reader restores the types of the input's columns.
+fn declared_schema(root: &TypePtr, columns: &[Values]) -> Result<Schema, ParquetError> {
+    let mut fields = parquet_to_arrow_schema(&SchemaDescriptor::new(root.clone()), None)?.fields().to_vec();
+    for (field, column) in fields.iter_mut().zip(columns) {
+        if let Values::Arrays { kind, .. } = column {
+            *field = kind.declared.clone();
+        }
+    }
+    Ok(Schema::new(fields))
 }
 
 impl Buffer {
@@ -203,7 +276,7 @@ mod tests {
     /// Ranks repeat, and all scores differ.
     fn written(rows: u32) -> SerializedFileReader<File> {
         let file = tempfile::tempfile().unwrap();
-        let mut table = ParquetTable::new(file.try_clone().unwrap(), &COLUMNS, &[]).unwrap();
+        let mut table = ParquetTable::new(file.try_clone().unwrap(), &COLUMNS, &[], &[]).unwrap();
         for row in 0..rows {
             table.row(&[Cell::Integer((row % RANKS).into()), Cell::Float(row.into())], &[]).unwrap();
         }
@@ -229,7 +302,7 @@ mod tests {
         let columns = [Column::new("id", ColumnType::Text)];
         let heading = Heading::new("note");
         let file = tempfile::tempfile().unwrap();
-        let mut table = ParquetTable::new(file.try_clone().unwrap(), &columns, &[heading]).unwrap();
+        let mut table = ParquetTable::new(file.try_clone().unwrap(), &columns, &[heading], &[]).unwrap();
         let id = |row: usize| format!("größe {row}");
         let note = |row: usize| (!row.is_multiple_of(3)).then(|| "é".repeat(row % 5 * 2000));
         let rows = 5000;

@@ -8,7 +8,7 @@ use super::csv_table::CsvTable;
 use super::excel_table::ExcelTable;
 use super::format::FileFormat;
 #[cfg(feature = "parquet")]
-use super::parquet_table::ParquetTable;
+use super::parquet_table::{KeptArrays, ParquetTable};
 use super::record::{Cell, Column, Record};
 use crate::files::cells::field::{Field, Heading};
 
@@ -49,12 +49,26 @@ impl TableWriter {
             FileFormat::Excel => Encoder::Excel(Box::new(ExcelTable::new(file, columns, headings)?)),
             FileFormat::JsonLines => Encoder::JsonLines(BufWriter::new(file)),
             #[cfg(feature = "parquet")]
-            FileFormat::Parquet => Encoder::Parquet(Box::new(ParquetTable::new(file, columns, headings)?)),
+            FileFormat::Parquet => {
+                Encoder::Parquet(Box::new(ParquetTable::new(file, columns, headings, &[])?))
+            }
             other => {
                 let message = format!("cannot write a table as .{}", other.extension());
                 return Err(io::Error::new(ErrorKind::Unsupported, message));
             }
         };
+        Ok(Self { columns: columns.to_vec(), headings: headings.to_vec(), encoder })
+    }
+
+    /// Starts a Parquet table, in which the headings that have `arrays` take their cells from those.
+    #[cfg(feature = "parquet")]
+    pub(crate) fn with_arrays(
+        file: File,
+        columns: &[Column],
+        headings: &[Heading],
+        arrays: &[Option<KeptArrays>],
+    ) -> io::Result<Self> {
+        let encoder = Encoder::Parquet(Box::new(ParquetTable::new(file, columns, headings, arrays)?));
         Ok(Self { columns: columns.to_vec(), headings: headings.to_vec(), encoder })
     }
 

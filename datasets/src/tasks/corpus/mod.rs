@@ -14,6 +14,7 @@ mod deduplication;
 mod error;
 mod frame;
 mod hashing;
+mod hugging_face;
 mod labels;
 mod lookup;
 mod numbering;
@@ -39,14 +40,14 @@ pub use self::output_folder::OutputFolder;
 pub use self::pairing::{PairedRow, Pairing};
 pub use self::sets::{BudgetWarning, DroppedRow, DroppedRows};
 pub use self::write_file::OutputFile;
-use crate::files::Dialect;
 use crate::files::tables::shards::{Listing, Shard};
 use crate::files::write::FileFormat;
+use crate::files::{Dialect, LoadError, Table};
 
 /// The usual share of [`Corpus::find_duplicates`] in a job that also writes the kept rows.
 pub const FINDING_SHARE: f64 = 0.75;
 
-/// Shards of JSON Lines or Parquet, whose rows are numbered through all of them.
+/// Shards of JSON Lines, Parquet, Arrow or `.npy`, whose rows are numbered through all of them.
 #[derive(Debug)]
 pub struct Corpus {
     listing: Listing,
@@ -80,15 +81,27 @@ impl Corpus {
         self.shards().iter().map(Shard::path)
     }
 
-    /// Whether all shards are JSON.
+    /// Whether one file of JSON Lines has the shards' lines as they are: all are JSON, and no folder's name adds a column.
     #[must_use]
     pub fn has_only_lines(&self) -> bool {
-        self.shards().iter().all(Shard::has_lines)
+        let has_no_partitions = |table: Table| table.partitions().is_empty();
+        self.shards().iter().all(Shard::has_lines) && self.all_shards().is_ok_and(has_no_partitions)
+    }
+
+    /// The formats of one file that the shards can be copied to.
+    #[must_use]
+    pub fn formats(&self) -> Vec<FileFormat> {
+        self.all_shards().map_or_else(|_| FileFormat::TABLES.to_vec(), |table| table.formats())
     }
 
     /// Refuses, before any work is done, shards whose columns do not fit into one file of this format.
     pub fn check_copy(&self, format: FileFormat) -> Result<(), CorpusError> {
-        Ok(self.listing.table(0..self.shards().len(), 0)?.check_copy(format)?)
+        Ok(self.all_shards()?.check_copy(format)?)
+    }
+
+    /// A table whose rows have not been counted.
+    fn all_shards(&self) -> Result<Table, LoadError> {
+        self.listing.table((0..self.shards().len()).filter(|&at| !self.shards()[at].is_empty_arrow()), 0)
     }
 
     fn shards(&self) -> &[Shard] {

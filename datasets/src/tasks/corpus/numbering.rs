@@ -46,12 +46,11 @@ impl Corpus {
 
 fn count_rows(reader: &mut Reader<'_, '_, '_, (), ()>) -> Result<usize, CorpusError> {
     let shard = reader.shard;
+    if !shard.has_lines() {
+        return Ok(shard.declared_rows()?);
+    }
     if !shard.has_columns(|| reader.admit_long_line())? {
         return Ok(0);
-    }
-    #[cfg(feature = "parquet")]
-    if !shard.has_lines() {
-        return Ok(shard.parquet_rows()?);
     }
     reader.read(None, |(), batch| Ok(shard.check_one_row_a_line(batch)?), Ok)
 }
@@ -76,6 +75,10 @@ impl<'a> NumberedCorpus<'a> {
         let index = self.starts.partition_point(|&start| start <= number) - 1;
         let shard = &self.corpus.shards()[index].name;
         Row { number, shard, number_in_shard: number - self.starts[index], id: None, text: None }
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.starts[self.starts.len() - 1]
     }
 
     pub(super) fn rows_of(&self, shard: usize) -> Range<usize> {

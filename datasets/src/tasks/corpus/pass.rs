@@ -125,7 +125,7 @@ impl<'a, B: Default + 'a, T: 'a> Reader<'_, '_, 'a, B, T> {
 
     /// Has any thread `process` each batch, and this one `collect` the results in order. Returns the number of rows.
     ///
-    /// Only Parquet needs `columns`.
+    /// Only Parquet and Arrow need `columns`.
     pub(super) fn read(
         &mut self,
         columns: Option<&TextColumns>,
@@ -199,7 +199,10 @@ mod tests {
     fn readers(window_log: u32, budget: u64) -> usize {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.jsonl.zst");
-        let mut encoder = zstd::Encoder::new(std::fs::File::create(&path).unwrap(), 1).unwrap();
+        // A frame to skip comes first, as `pzstd` writes it.
+        let mut file = std::fs::File::create(&path).unwrap();
+        file.write_all(b"\x50\x2a\x4d\x18\x04\0\0\0size").unwrap();
+        let mut encoder = zstd::Encoder::new(file, 1).unwrap();
         encoder.window_log(window_log).unwrap();
         encoder.write_all(b"{}\n").unwrap();
         encoder.finish().unwrap();

@@ -21,31 +21,25 @@ const ROWS_PER_REPORT: usize = 256;
 pub struct OutputFile {
     pub file: File,
     pub format: FileFormat,
-    /// See [`Table::with_nesting`].
-    pub keeps_nesting: bool,
     /// It is an empty regular file, which can be written out of order. Standard output may be a pipe, or append.
     pub is_new: bool,
 }
 
 impl Deduplication<'_> {
-    /// Writes the kept rows, and returns warnings about what the file lacks or changes.
+    /// Writes the kept rows, and returns warnings about what the file changes.
     pub fn write_file(&self, out: OutputFile, control: &Control) -> Result<Vec<String>, CorpusError> {
         let corpus = self.numbered.corpus;
         corpus.check_unchanged()?;
-        let mut table = corpus.table(&self.shards)?;
-        if out.keeps_nesting {
-            table = table.with_nesting();
+        if out.format != FileFormat::JsonLines || !corpus.has_only_lines() {
+            return self.copy_table(&corpus.table(&self.shards)?, out, control);
         }
 
-        let mut warnings = table.omissions();
-        if out.format != FileFormat::JsonLines || !corpus.has_only_lines() {
-            warnings.extend(self.copy_table(&table, out, control)?);
-        } else if out.is_new {
+        if out.is_new {
             self.place_lines(out.file, control)?;
         } else {
             self.append_lines(out.file, Compression::None, control)?;
         }
-        Ok(warnings)
+        Ok(Vec::new())
     }
 
     /// Like [`write_file`](Self::write_file), for JSON Lines that all threads compress. The corpus must
@@ -55,11 +49,9 @@ impl Deduplication<'_> {
         file: File,
         compression: Compression,
         control: &Control,
-    ) -> Result<Vec<String>, CorpusError> {
-        let corpus = self.numbered.corpus;
-        corpus.check_unchanged()?;
-        self.append_lines(file, compression, control)?;
-        Ok(corpus.table(&self.shards)?.omissions())
+    ) -> Result<(), CorpusError> {
+        self.numbered.corpus.check_unchanged()?;
+        self.append_lines(file, compression, control)
     }
 
     /// Writes the lines of all shards in order, as one frame if they are compressed.

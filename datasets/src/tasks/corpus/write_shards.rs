@@ -10,7 +10,9 @@ use tensor_kernels::internal::files::{ignore_unsupported, sync_file};
 use super::CorpusError::{self, Output};
 use super::frame::{Framing, Piece};
 use super::pass::{COPYING_GROWTH, MAX_READERS, Pass, Reader};
-use super::{Deduplication, NumberedCorpus, OutputFolder};
+use super::{Deduplication, NumberedCorpus, OutputFolder, hugging_face};
+use crate::files::copy_npy;
+use crate::files::tables::range_index::RangeIndex;
 use crate::files::tables::shards::{Batch, Shard};
 
 /// A smaller shard is always compressed by one thread.
@@ -44,8 +46,6 @@ impl Deduplication<'_> {
 enum Change {
     Encoding,
     Layout,
-    /// With its warning.
-    LostIndex(String),
     Emptied,
 }
 
@@ -56,7 +56,7 @@ impl Change {
             return Ok(loses_rows.then_some(Self::Layout));
         }
         if !shard.has_lines() {
-            return Ok(loses_rows.then(|| shard.lost_index_warning()).flatten().map(Self::LostIndex));
+            return Ok(None);
         }
         // Also if it loses no row, so that the whole output has one encoding.
         Ok(shard.is_recoded()?.then_some(Self::Encoding))
@@ -80,7 +80,6 @@ impl Change {
         let what = match &self {
             Self::Encoding => "shards in another encoding are written as UTF-8",
             Self::Layout => "JSON documents that lose rows are written with one row on each line",
-            Self::LostIndex(warning) => warning,
             Self::Emptied => {
                 let first = names[..count.min(NAMED_EMPTY_SHARDS)].join(", ");
                 return format!(
@@ -100,6 +99,8 @@ struct ShardWriter<'a> {
     deduplication: Option<&'a Deduplication<'a>>,
     /// Several threads compress a shard of this size. It does not depend on the threads, so neither does the output.
     min_shared_bytes: u64,
+    /// An index that pandas stored as a range. If any row is dropped, it becomes a column of every shard.
+    index: Option<RangeIndex>,
 }
 
 impl<'a> ShardWriter<'a> {
@@ -109,7 +110,11 @@ impl<'a> ShardWriter<'a> {
         deduplication: Option<&'a Deduplication<'a>>,
     ) -> Self {
         let min_shared_bytes = MIN_SHARED_BYTES.max(numbered.corpus.bytes() / MAX_READERS as u64);
-        Self { numbered, is_kept, deduplication, min_shared_bytes }
+        let mut shards = numbered.corpus.shards().iter().enumerate();
+        let first = shards.find(|&(at, _)| !numbered.rows_of(at).is_empty());
+        let index = first.and_then(|(_, shard)| shard.range_index());
+        let index = index.filter(|_| !(0..numbered.rows()).all(is_kept));
+        Self { numbered, is_kept, deduplication, min_shared_bytes, index }
     }
 
     fn run(&'a self, folder: &OutputFolder, control: &'a Control) -> Result<Vec<String>, CorpusError> {
@@ -118,6 +123,8 @@ impl<'a> ShardWriter<'a> {
         let pass = Pass::new(corpus, control, COPYING_GROWTH);
         let pass = if corpus.shards().iter().any(Shard::has_lines) { pass } else { pass.without_batches() };
         let changes = pass.run(|reader| self.write(reader, folder))?;
+        let is_kept = (0..self.numbered.rows()).map(self.is_kept);
+        hugging_face::copy_descriptions(corpus.shards(), is_kept, folder).map_err(Output)?;
         Ok(Change::warnings(corpus.shards(), changes))
     }
 
@@ -132,13 +139,16 @@ impl<'a> ShardWriter<'a> {
         let change = if rows.is_empty() { None } else { Change::of_form(shard, loses_rows)? };
 
         let file = folder.create_file(&shard.name).map_err(Output)?;
-        if !loses_rows && change.is_none() {
+        let gains_index = self.index.is_some() && shard.range_index().is_some();
+        if !loses_rows && !gains_index && change.is_none() {
             copy_whole(reader, &file)?;
         } else if shard.has_lines() {
             self.write_lines(reader, &file)?;
+        } else if shard.is_npy() {
+            let keep = |row: usize| row < rows.len() && (self.is_kept)(rows.start + row);
+            copy_npy(shard.path(), &keep, file.try_clone().map_err(Output)?).map_err(Output)?;
         } else {
-            #[cfg(feature = "parquet")]
-            self.write_parquet(reader, &file)?;
+            self.write_columns(reader, &file)?;
         }
         ignore_unsupported(sync_file(&file)).map_err(Output)?;
 
@@ -182,8 +192,7 @@ impl<'a> ShardWriter<'a> {
         Ok(kept)
     }
 
-    #[cfg(feature = "parquet")]
-    fn write_parquet(&self, reader: &mut ShardReader<'_, '_, 'a>, file: &File) -> Result<(), CorpusError> {
+    fn write_columns(&self, reader: &mut ShardReader<'_, '_, 'a>, file: &File) -> Result<(), CorpusError> {
         const ROWS_PER_REPORT: usize = 256;
 
         let shard = reader.shard;
@@ -200,7 +209,9 @@ impl<'a> ShardWriter<'a> {
             seen += 1;
             status.is_ok() && rows.contains(&row) && (self.is_kept)(row)
         };
-        shard.copy_parquet(&mut keep, file.try_clone().map_err(Output)?).map_err(Output)?;
+        shard
+            .copy_columns(self.index.as_ref(), &mut keep, file.try_clone().map_err(Output)?)
+            .map_err(Output)?;
 
         status?;
         self.numbered.check_rows(reader.index, seen)

@@ -136,7 +136,7 @@ fn a_full_disk_is_an_error_of_the_output() {
     let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
     for format in [FileFormat::JsonLines, FileFormat::Csv] {
         let file = File::options().write(true).open("/dev/full").unwrap();
-        let out = OutputFile { file, format, keeps_nesting: false, is_new: false };
+        let out = OutputFile { file, format, is_new: false };
         let error = found.write_file(out, &Control::new()).unwrap_err();
         assert_matches!(&error, CorpusError::Output(error) if error.kind() == std::io::ErrorKind::StorageFull);
     }

@@ -85,7 +85,7 @@ impl Job {
     fn output_file(&self, format: FileFormat, is_new: bool) -> OutputFile {
         fs::write(self.path("streamed"), "").unwrap();
         let file = File::options().write(true).append(!is_new).open(self.path("streamed")).unwrap();
-        OutputFile { file, format, keeps_nesting: false, is_new }
+        OutputFile { file, format, is_new }
     }
 
     fn load(&self, name: &str) -> Texts {
@@ -138,7 +138,7 @@ impl Job {
             let warnings =
                 table.copy_with_warnings(&|row| found.dropped().is_kept(row), file, format).unwrap();
             let own = found.write_file(self.output_file(format, is_new), &control).unwrap();
-            assert_eq!(own, [table.omissions(), warnings].concat());
+            assert_eq!(own, warnings);
             assert!(content(&self.path("streamed")) == content(&self.path("copied")), "{format:?}, {is_new}");
         }
 

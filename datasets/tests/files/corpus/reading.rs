@@ -109,7 +109,7 @@ fn only_the_first_dropped_rows_get_labels_and_all_name_their_shards() {
 #[test]
 fn other_input_is_left_to_the_reader_in_memory() {
     let cases = [
-        ("a.csv", "text\nred fox\n".to_owned(), "neither JSON Lines nor Parquet"),
+        ("a.csv", "text\nred fox\n".to_owned(), "not JSON Lines, Parquet"),
         ("a.json", documents(0..2) + "{\n\"text\": \"red fox\"}", "one row on each line"),
     ];
     for (name, text, expected) in cases {

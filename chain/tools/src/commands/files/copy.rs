@@ -2,7 +2,6 @@
 
 use std::io::BufWriter;
 
-use tensor_datasets::files::copy_npy;
 use tensor_datasets::files::write::FileFormat;
 use tensor_kernels::Control;
 
@@ -19,7 +18,7 @@ pub(super) fn formats() -> Vec<FileFormat> {
 
 /// Refuses a format that this input cannot be copied to.
 pub(super) fn check_format(input: &Input, out: &Destination) -> Result<(), Failure> {
-    if let Some(table) = input.table_to_copy() {
+    if let Some(table) = &input.table {
         out.check_format(&table.formats())?;
         return Ok(table.check_copy(out.format())?);
     }
@@ -74,8 +73,8 @@ pub(super) fn write_under(
     out: &Destination,
 ) -> Result<(), Failure> {
     let stays = staying_rows(input, dropped)?;
-    let warnings = match input.table_to_copy() {
-        Some(table) => out.write_table(&table, &stays, control)?,
+    let warnings = match &input.table {
+        Some(table) => out.write_table(table, &stays, control)?,
         None => write_arrays(config, input, &stays, out)?,
     };
     input.add_warnings(config, warnings);
@@ -89,7 +88,7 @@ fn write_arrays(
     out: &Destination,
 ) -> Result<Vec<String>, Failure> {
     let keep = |row: usize| stays.get(row) == Some(&true);
-    if out.format() == FileFormat::Npy && out.write(|file| copy_npy(&input.path, &keep, file))? {
+    if out.format() == FileFormat::Npy && out.write(|file| input.arrays.copy_npy(&keep, file))? {
         return Ok(Vec::new());
     }
     check_rows_unchanged(input)?;

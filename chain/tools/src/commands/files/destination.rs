@@ -161,20 +161,18 @@ impl Destination {
         &self,
         corpus: &Corpus,
         found: &Deduplication<'_>,
-        keeps_nesting: bool,
         control: &Control,
     ) -> Result<Vec<String>, CorpusError> {
         let is_compressed = self.compression() != Compression::None;
         if is_compressed && self.format == FileFormat::JsonLines && corpus.has_only_lines() {
             // This compresses on all threads.
             let file = self.raw_handle().map_err(CorpusError::Output)?;
-            return found.write_compressed_lines(file, self.compression(), control);
+            return found.write_compressed_lines(file, self.compression(), control).map(|()| Vec::new());
         }
 
         let file = self.handle().map_err(CorpusError::Output)?;
         let is_new = !self.is_piped() && !is_compressed;
-        let written =
-            found.write_file(OutputFile { file, format: self.format, keeps_nesting, is_new }, control);
+        let written = found.write_file(OutputFile { file, format: self.format, is_new }, control);
         // If the compression has failed, the writer has only seen a broken pipe.
         self.compressing.finish().map_err(CorpusError::Output)?;
         written
@@ -192,8 +190,7 @@ impl Destination {
             control.advance(1);
             stays[row] && !control.is_cancelled()
         };
-        let changes = self.write(|file| table.copy_with_warnings(&keep, file, self.format))?;
-        Ok([table.omissions(), changes].concat())
+        self.write(|file| table.copy_with_warnings(&keep, file, self.format))
     }
 
     pub(super) fn write_text(&self, text: &str) -> Result<(), Failure> {

@@ -154,9 +154,6 @@ pub(super) struct InputArgs {
     /// Ignore accents, so that Müller equals Muller.
     #[arg(long, requires = "words")]
     pub(super) fold_accents: bool,
-    /// Copy a nested column of Parquet or Arrow as one column of JSON, and not as a column for each field.
-    #[arg(long)]
-    pub(super) keep_nesting: bool,
 }
 
 impl InputArgs {

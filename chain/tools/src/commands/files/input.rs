@@ -41,8 +41,6 @@ pub struct Input {
     pub(super) scaling: Option<Scaling>,
     /// All columns of all rows, if the file is a table.
     pub(super) table: Option<Table>,
-    /// `--keep-nesting`.
-    pub(super) keeps_nesting: bool,
     pub(super) arrays: Arrays,
     /// See [`Loaded::distance`].
     distance: Option<String>,
@@ -115,7 +113,6 @@ impl Input {
             gaps: Vec::new(),
             scaling: None,
             table: None,
-            keeps_nesting: false,
             arrays: Arrays::default(),
             distance: None,
             text_gaps: Gaps::default(),
@@ -252,11 +249,6 @@ impl Input {
             .warnings
             .extend_from_slice(&self.later_warnings.lock().unwrap_or_else(PoisonError::into_inner));
         description
-    }
-
-    /// The table, with the columns that a copy of its cells has.
-    pub(super) fn table_to_copy(&self) -> Option<Table> {
-        self.table.clone().map(|table| if self.keeps_nesting { table.with_nesting() } else { table })
     }
 
     pub fn rows(&self) -> usize {

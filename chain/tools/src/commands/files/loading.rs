@@ -123,11 +123,7 @@ impl<'a> Loading<'a> {
             Some((column, terms)) => self.load_texts(config, column, terms),
             None => self.load_vectors(config),
         };
-        let (mut first, mut second) = loaded.map_err(|failure| self.with_own_encoding(failure))?;
-        std::iter::once(&mut first)
-            .chain(&mut second)
-            .for_each(|input| input.keeps_nesting = self.args.keep_nesting);
-        Ok((first, second))
+        loaded.map_err(|failure| self.with_own_encoding(failure))
     }
 
     /// `--encoding` applies to both files, so the remedy for one must not garble the other.

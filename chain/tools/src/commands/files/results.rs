@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::fs::File;
 use std::hint::black_box;
+use std::io;
 use std::path::Path;
 
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, Record, TableWriter};
-use tensor_datasets::files::{Cells, Heading};
+use tensor_datasets::files::{Heading, KeptColumns};
 
 use super::destination::Destination;
 use super::input::{Description, Input};
@@ -60,20 +62,26 @@ type Commit = Box<dyn FnOnce() -> Result<(), Failure>>;
 #[derive(Default)]
 struct Kept {
     headings: Vec<Heading>,
-    files: Vec<Cells>,
+    files: Vec<KeptColumns>,
     /// The column that holds a row's number in its file, and the position of that file.
     sides: Vec<(usize, usize)>,
 }
 
 impl Kept {
     /// Of two files, each gives the columns that it has.
-    fn read(keep: &[String], sides: &[Side<'_>], taken: &[Column]) -> Result<Self, Failure> {
+    fn read(
+        keep: &[String],
+        sides: &[Side<'_>],
+        taken: &[Column],
+        format: Option<FileFormat>,
+    ) -> Result<Self, Failure> {
         let mut kept = Self::default();
         let mut unknown = keep.to_vec();
         for (at, side) in sides.iter().enumerate() {
-            let Some(table) = side.input.table_to_copy().filter(|_| !keep.is_empty()) else { continue };
+            let Some(table) = side.input.table.as_ref().filter(|_| !keep.is_empty()) else { continue };
             if at == 0 || !std::ptr::eq(side.input, sides[0].input) {
-                let names = table.names()?;
+                let columns = table.keepable_columns(keep)?;
+                let names = columns.names();
                 let is_all = keep == ["all"];
                 unknown.retain(|name| !is_all && !names.contains(name));
                 // The last file is asked for the names that none has, so that its error lists its columns.
@@ -81,7 +89,7 @@ impl Kept {
                 let is_wanted = |name: &&String| names.contains(name) || (is_last && unknown.contains(name));
                 let wanted =
                     if is_all { names.clone() } else { keep.iter().filter(is_wanted).cloned().collect() };
-                kept.files.push(table.read("--keep", &wanted)?);
+                kept.files.push(columns.read(&wanted, format)?);
                 unknown.retain(|name| !wanted.contains(name));
             }
             let file = kept.files.len() - 1;
@@ -102,8 +110,16 @@ impl Kept {
     }
 
     fn of(&self, cells: &[Cell<'_>]) -> Vec<Option<&str>> {
-        let row = |&(column, file): &(usize, usize)| self.files[file].row(row_in(cells, column));
-        self.sides.iter().flat_map(row).map(Option::as_deref).collect()
+        self.sides.iter().flat_map(|&(column, file)| self.files[file].texts(row_in(cells, column))).collect()
+    }
+
+    fn shown(&self, cells: &[Cell<'_>]) -> Vec<String> {
+        self.sides.iter().flat_map(|&(column, file)| self.files[file].shown(row_in(cells, column))).collect()
+    }
+
+    fn writer(&self, file: File, format: FileFormat, columns: &[Column]) -> io::Result<TableWriter> {
+        let sides = Vec::from_iter(self.sides.iter().map(|&(column, file)| (column, &self.files[file])));
+        KeptColumns::writer(file, format, columns, &self.headings, &sides)
     }
 }
 
@@ -140,19 +156,18 @@ impl<'a> Results<'a> {
                 labels.push((side.column, values));
             }
         }
-        let kept = Kept::read(keep, sides, &columns)?;
         let format = out
             .as_ref()
             .map(Destination::format)
             .or((config.output == Format::Json).then_some(FileFormat::JsonLines));
+        let kept = Kept::read(keep, sides, &columns, format)?;
         if let Some((format, side)) = format.zip(sides.first()) {
             side.input.add_warnings(config, Heading::warnings(&kept.headings, format));
         }
         let is_stdout_taken = out.as_ref().is_some_and(Destination::is_piped);
         let sink = match (out, config.output) {
             (Some(out), _) => {
-                let table = out
-                    .write(|file| TableWriter::with_headings(file, out.format(), &columns, &kept.headings))?;
+                let table = out.write(|file| kept.writer(file, out.format(), &columns))?;
                 Sink::File(Box::new(out), table)
             }
             (None, Format::Json) => Sink::Json(b"{\n  \"results\": [".to_vec()),
@@ -220,7 +235,7 @@ impl<'a> Results<'a> {
     /// Loads the ids, texts and kept cells of the rows that the next results name in `column`. They are scattered in
     /// memory, and here the processor waits for all of them at once.
     pub(super) fn prefetch(&self, column: usize, rows: impl Iterator<Item = usize> + Clone) {
-        let touch = |text: &String| black_box(text.as_bytes().first().copied());
+        let touch = |text: &str| black_box(text.as_bytes().first().copied());
         for (_, labels) in self.labels.iter().filter(|(at, _)| *at == column) {
             for row in rows.clone() {
                 touch(&labels[row]);
@@ -231,7 +246,7 @@ impl<'a> Results<'a> {
         let kept = self.kept.sides.iter().find(|(at, _)| *at == column);
         if let Some((side, &(_, file))) = side.zip(kept) {
             for row in rows {
-                for cell in self.kept.files[file].row(side.input.number(row)).iter().flatten() {
+                for cell in self.kept.files[file].texts(side.input.number(row)).flatten() {
                     touch(cell);
                 }
             }
@@ -258,7 +273,8 @@ impl<'a> Results<'a> {
     pub(super) fn push_complete(&mut self, cells: &[Cell<'_>]) -> Result<(), Failure> {
         let kept = self.kept.of(cells);
         if self.preview.len() < PREVIEW_ROWS {
-            let kept = kept.iter().map(|text| Cell::Text(text.unwrap_or_default()));
+            let shown = self.kept.shown(cells);
+            let kept = shown.iter().map(|text| Cell::Text(text));
             self.preview.push(cells.iter().copied().chain(kept).map(preview_text).collect());
         }
         match &mut self.sink {

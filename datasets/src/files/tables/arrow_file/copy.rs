@@ -15,6 +15,7 @@ use super::{ArrowFile, damaged, messages};
 use crate::files::error::{Fault, without_panic};
 use crate::files::memory;
 use crate::files::source::Source;
+use crate::files::tables::added_columns::AddedColumn;
 use crate::files::tables::columnar::{Columnar, TakeBatch};
 use crate::files::tables::encoding::Keep;
 
@@ -24,7 +25,12 @@ pub(crate) fn check_copy(sources: &[&Source]) -> Result<(), Fault> {
 }
 
 /// A stream stays a stream, because only it lets a dictionary change between batches. Returns the warnings.
-pub(crate) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: File) -> Result<Vec<String>, Fault> {
+pub(crate) fn copy(
+    sources: &[&Source],
+    added: &[AddedColumn],
+    keep: &mut Keep<'_>,
+    file: File,
+) -> Result<Vec<String>, Fault> {
     let mut schema = common_schema(sources)?;
     let mut warnings = Vec::new();
     let mut file = BufWriter::new(file);
@@ -33,14 +39,16 @@ pub(crate) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: File) -> Resu
         other => Fault::content(format!("{other}; write another format")),
     };
 
-    if messages::check(sources[0])? {
+    if messages::outline(sources[0])?.has_footer {
         schema = without_changing_dictionaries(&schema, sources, &mut warnings)?;
-        let mut writer = FileWriter::try_new(&mut file, &schema).map_err(damaged)?;
-        for_each_kept(sources, &schema, keep, &mut |batch| writer.write(batch).map_err(unwritable))?;
+        let mut writer =
+            FileWriter::try_new(&mut file, &AddedColumn::append_to(&schema, added)).map_err(damaged)?;
+        for_each_kept(sources, &schema, added, keep, &mut |batch| writer.write(batch).map_err(unwritable))?;
         writer.finish().map_err(damaged)?;
     } else {
-        let mut writer = StreamWriter::try_new(&mut file, &schema).map_err(damaged)?;
-        for_each_kept(sources, &schema, keep, &mut |batch| writer.write(batch).map_err(unwritable))?;
+        let mut writer =
+            StreamWriter::try_new(&mut file, &AddedColumn::append_to(&schema, added)).map_err(damaged)?;
+        for_each_kept(sources, &schema, added, keep, &mut |batch| writer.write(batch).map_err(unwritable))?;
         writer.finish().map_err(damaged)?;
     }
     file.flush()?;
@@ -127,10 +135,13 @@ fn dictionary_changes(schema: &Schema, at: usize, sources: &[&Source]) -> Result
 fn for_each_kept(
     sources: &[&Source],
     schema: &SchemaRef,
+    added: &[AddedColumn],
     keep: &mut Keep<'_>,
     write: &mut TakeBatch<'_>,
 ) -> Result<(), Fault> {
-    for source in sources {
+    let written = Arc::new(AddedColumn::append_to(schema, added));
+    for (position, source) in sources.iter().enumerate() {
+        let mut first_row = 0;
         let part = ArrowFile::open(source)?;
         let roots = (0..schema.fields().len()).map(|at| position_in(&part.schema, schema, at));
         let roots = roots.collect::<Result<Vec<_>, _>>()?;
@@ -141,20 +152,23 @@ fn for_each_kept(
                 batch.columns().iter().map(|column| column.to_data().get_slice_memory_size().unwrap_or(0));
             memory::check(2 * sizes.sum::<usize>() as u64)?;
 
-            let mask = BooleanArray::from((0..batch.num_rows()).map(|_| keep()).collect::<Vec<_>>());
-            let kept = filter_record_batch(batch, &mask).map_err(damaged)?;
+            let is_kept: Vec<bool> = (0..batch.num_rows()).map(|_| keep()).collect();
+            let added =
+                Vec::from_iter(added.iter().map(|column| column.array(position, first_row, &is_kept)));
+            first_row += batch.num_rows();
+
+            let kept = filter_record_batch(batch, &BooleanArray::from(is_kept)).map_err(damaged)?;
             // An empty batch has an empty dictionary, which would count as a change.
             if kept.num_rows() == 0 {
                 return Ok(());
             }
-            write(&with_schema(&kept, schema).map_err(damaged)?)
+            write(&with_schema([kept.columns(), &added].concat(), &written).map_err(damaged)?)
         })?;
     }
     Ok(())
 }
 
-fn with_schema(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
-    let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
+fn with_schema(mut columns: Vec<ArrayRef>, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
     for (column, field) in columns.iter_mut().zip(schema.fields()) {
         if column.data_type().is_null() {
             *column = new_null_array(field.data_type(), column.len());

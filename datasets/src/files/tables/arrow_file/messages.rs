@@ -9,20 +9,29 @@ use crate::files::source::Source;
 
 const MAGIC: &[u8] = b"ARROW1";
 
-/// Returns whether it is a file with a footer, and not a stream.
-pub(super) fn check(source: &Source) -> Result<bool, Fault> {
+/// What the headers of a file's messages say.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Outline {
+    /// It is a file, and not a stream.
+    pub(crate) has_footer: bool,
+    pub(crate) rows: usize,
+    /// The most memory that one message takes.
+    pub(crate) message_bytes: u64,
+}
+
+pub(crate) fn outline(source: &Source) -> Result<Outline, Fault> {
     let start = source.start()?;
     if start.starts_with(b"FEA1") {
         return Err(Fault::content("Feather version 1 is not read; save the table with version 2"));
     }
     let file = source.open()?;
-    let mut file = Bounded { len: file.metadata()?.len(), file };
+    let mut file = Bounded { len: file.metadata()?.len(), file, outline: Outline::default() };
     if !start.starts_with(MAGIC) {
         let mut next = Some(0);
         while let Some(offset) = next.filter(|&offset| offset < file.len) {
             next = file.message(offset)?;
         }
-        return Ok(false);
+        return Ok(file.outline);
     }
     let end = file.len.saturating_sub(MAGIC.len() as u64 + 4);
     let footer_len = file.length(end)?;
@@ -36,7 +45,7 @@ pub(super) fn check(source: &Source) -> Result<bool, Fault> {
         )?;
         file.message(offset.cast_unsigned())?;
     }
-    Ok(true)
+    Ok(Outline { has_footer: true, ..file.outline })
 }
 
 fn damaged() -> Fault {
@@ -46,6 +55,8 @@ fn damaged() -> Fault {
 struct Bounded {
     file: File,
     len: u64,
+    /// Of the messages that were checked.
+    outline: Outline,
 }
 
 impl Bounded {
@@ -79,8 +90,8 @@ impl Bounded {
         let (body, body_len) = (offset + 4 + header_len, message.bodyLength().cast_unsigned());
         self.check_range(body, body_len)?;
         let batch = message.header_as_record_batch().or_else(|| message.header_as_dictionary_batch()?.data());
+        let mut total = body_len;
         if let Some(batch) = batch.filter(|batch| batch.compression().is_some()) {
-            let mut total = body_len;
             for buffer in batch.buffers().into_iter().flatten().filter(|buffer| buffer.length() >= 8) {
                 // A buffer begins with its size after decompression, or with -1 if it is stored as it is.
                 let size = self.bytes(body.saturating_add(buffer.offset().cast_unsigned()), 8)?;
@@ -90,6 +101,10 @@ impl Bounded {
             }
             memory::check(total)?;
         }
+
+        let rows = message.header_as_record_batch().map_or(0, |batch| batch.length().max(0));
+        self.outline.rows = self.outline.rows.saturating_add(rows as usize);
+        self.outline.message_bytes = self.outline.message_bytes.max(total);
         Ok(Some(body + body_len))
     }
 }

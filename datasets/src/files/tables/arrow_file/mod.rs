@@ -11,6 +11,7 @@ use arrow_ipc::reader::{FileReader, StreamReader};
 use arrow_schema::{ArrowError, SchemaRef};
 
 pub(crate) use self::copy::{check_copy, copy};
+pub(crate) use self::messages::outline;
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::encoding::Encoding;
 use crate::files::columns::choose;
@@ -30,7 +31,7 @@ pub(crate) struct ArrowFile {
 impl ArrowFile {
     pub(crate) fn open(source: &Source) -> Result<Self, Fault> {
         without_panic(|| {
-            let is_file = messages::check(source)?;
+            let is_file = outline(source)?.has_footer;
             let file = BufReader::new(source.open()?);
             let reader: Box<dyn RecordBatchReader> = match is_file {
                 true => Box::new(FileReader::try_new(file, None).map_err(damaged)?),

@@ -11,7 +11,6 @@ use arrow_schema::{DataType, FieldRef, Fields, Schema};
 use super::ids::id;
 use super::values::{Value, extension, item_field, numbers, value_type};
 use crate::files::cells::field::{Field, Scalar};
-use crate::files::cells::marks::Mark;
 use crate::files::columns::{Column, Kind};
 use crate::files::error::Fault;
 use crate::files::rows::matrix::Matrix;
@@ -187,8 +186,7 @@ impl Leaf {
 
     /// The cell as it is stored.
     pub(super) fn field(&self, root: &ArrayRef, row: usize) -> Result<Field, Fault> {
-        let field = self.value(root, row).map_or(Some(Field::default()), Value::cell);
-        Ok(field.ok_or_else(|| self.unread_type())?.marked_if(!self.path.is_empty(), Mark::Flattened))
+        self.value(root, row).map_or(Some(Field::default()), Value::cell).ok_or_else(|| self.unread_type())
     }
 
     /// The cell as JSON Lines would hold it.

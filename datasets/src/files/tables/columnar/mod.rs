@@ -88,9 +88,10 @@ fn pandas_metadata(file: &impl Columnar) -> serde_json::Value {
         .unwrap_or_default()
 }
 
-/// The name of the index that pandas stored as a range of numbers and not as a column, if it has one.
-pub(crate) fn range_index(file: &impl Columnar) -> Option<String> {
-    pandas_metadata(file)["index_columns"][0]["name"].as_str().map(str::to_owned)
+/// The text of one value of a top-level column; `None` for a null, and for a type that has none.
+#[cfg(feature = "parquet")]
+pub(crate) fn text_of(field: &arrow_schema::FieldRef, array: &ArrayRef, row: usize) -> Option<String> {
+    Leaf::all(&arrow_schema::Schema::new([field.clone()]), Split::Nothing)[0].field(array, row).ok()?.text
 }
 
 pub(crate) fn names(file: &impl Columnar) -> Vec<String> {

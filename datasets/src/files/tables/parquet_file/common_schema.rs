@@ -11,6 +11,7 @@ use ::parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use ::parquet::schema::types::{Type, TypePtr};
 
 use crate::files::error::Fault;
+use crate::files::write::rebuilt_type;
 
 /// A schema, or one of its groups or columns.
 #[derive(Clone)]
@@ -136,35 +137,11 @@ impl Node {
 
     pub(super) fn to_type(&self) -> Result<TypePtr, ParquetError> {
         let info = self.stored.get_basic_info();
-        let id = info.has_id().then(|| info.id());
-        let fields = self.children.iter().map(Self::to_type).collect::<Result<_, _>>()?;
-        let keeps_repetition = self.repetition == repetition_of(&self.stored);
-
-        let built = match *self.stored {
-            Type::PrimitiveType { .. } if keeps_repetition => return Ok(Arc::clone(&self.stored)),
-            Type::GroupType { .. } if keeps_repetition => {
-                Type::GroupType { basic_info: info.clone(), fields }
-            }
-            Type::PrimitiveType { physical_type, type_length, scale, precision, .. } => {
-                Type::primitive_type_builder(info.name(), physical_type)
-                    .with_repetition(self.repetition)
-                    .with_converted_type(info.converted_type())
-                    .with_logical_type(info.logical_type_ref().cloned())
-                    .with_length(type_length)
-                    .with_scale(scale)
-                    .with_precision(precision)
-                    .with_id(id)
-                    .build()?
-            }
-            Type::GroupType { .. } => Type::group_type_builder(info.name())
-                .with_repetition(self.repetition)
-                .with_converted_type(info.converted_type())
-                .with_logical_type(info.logical_type_ref().cloned())
-                .with_fields(fields)
-                .with_id(id)
-                .build()?,
-        };
-        Ok(Arc::new(built))
+        let fields = self.children.iter().map(Self::to_type).collect::<Result<Vec<_>, _>>()?;
+        if !info.has_repetition() {
+            return Ok(Arc::new(Type::GroupType { basic_info: info.clone(), fields }));
+        }
+        rebuilt_type(&self.stored, info.name(), self.repetition, &fields)
     }
 
     /// The position in a part of the top-level column `at`, if the part has all of its types.

@@ -4,69 +4,83 @@ use std::fs::File;
 use std::sync::Arc;
 
 use ::parquet::arrow::{ARROW_SCHEMA_META_KEY, encode_arrow_schema, parquet_to_arrow_schema};
-use ::parquet::basic::{BrotliLevel, Compression, LogicalType, Type, ZstdLevel};
+use ::parquet::basic::{BrotliLevel, Compression, ZstdLevel};
 use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::{ColumnChunkMetaData, KeyValue, ParquetMetaData};
 use ::parquet::file::properties::{EnabledStatistics, WriterProperties};
 use ::parquet::file::reader::{FileReader, RowGroupReader};
 use ::parquet::file::writer::SerializedFileWriter;
-use ::parquet::schema::types::SchemaDescriptor;
+use ::parquet::schema::types::{SchemaDescriptor, Type};
+use arrow_array::ArrayRef;
 use arrow_schema::{Metadata, Schema};
 
 use super::common_schema::{ColumnSource, Node};
 use super::copy_column::copy_column;
-use super::{check_size, open, range_index};
+use super::{check_size, open};
 use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
+use crate::files::tables::added_columns::AddedColumn;
 use crate::files::tables::encoding::Keep;
-use crate::files::write::parquet_io_error;
+use crate::files::tables::range_index::PANDAS;
+use crate::files::write::{ArrayType, float_bytes_in_list, parquet_io_error};
 
 /// Refuses parts that [`copy`] cannot join. Reads only their footers.
 pub(crate) fn check_copy(sources: &[&Source]) -> Result<(), Fault> {
     without_panic(|| Layout::of(sources).map(drop))
 }
 
-pub(crate) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: File) -> Result<(), Fault> {
+pub(crate) fn copy(
+    sources: &[&Source],
+    added: &[AddedColumn],
+    keep: &mut Keep<'_>,
+    file: File,
+) -> Result<(), Fault> {
     let written = |error| Fault::from(parquet_io_error(error));
     without_panic(|| {
         let layout = Layout::of(sources)?;
         let schema = SchemaDescriptor::new(layout.schema.to_type()?);
         let properties = Arc::new(layout.properties(&schema)?);
-        let mut writer =
-            SerializedFileWriter::new(file, schema.root_schema_ptr(), properties).map_err(written)?;
+        let added_types =
+            added.iter().map(|column| ArrayType::of(column.field())).collect::<Result<Vec<_>, _>>()?;
 
-        let mut has_same_rows = sources.len() == 1;
-        for source in sources {
+        let mut fields = schema.root_schema().get_fields().to_vec();
+        fields.extend(added_types.iter().map(|kind| kind.stored.clone()));
+        let root = Type::GroupType { basic_info: schema.root_schema().get_basic_info().clone(), fields };
+        let mut writer = SerializedFileWriter::new(file, Arc::new(root), properties).map_err(written)?;
+
+        for (at, source) in sources.iter().enumerate() {
             let part = open(source)?;
             if !has_rows(part.metadata()) {
                 continue;
             }
 
             let columns = layout.schema.sources_in(&Node::of_file(part.metadata()))?;
+            let mut first_row = 0;
             for group in 0..part.num_row_groups() {
                 let group = part.get_row_group(group)?;
                 check_size(group.metadata())?;
                 let kept: Vec<bool> = (0..group.metadata().num_rows()).map(|_| keep()).collect();
-                has_same_rows &= !kept.contains(&false);
                 if kept.contains(&true) {
-                    copy_group(&*group, &columns, &kept, &mut writer).map_err(written)?;
+                    let arrays = added.iter().map(|column| column.array(at, first_row, &kept));
+                    copy_group(&*group, &columns, &kept, added_types.iter().zip(arrays), &mut writer)
+                        .map_err(written)?;
                 }
+                first_row += kept.len();
             }
         }
 
         let mut metadata = layout.metadata(&schema, sources)?;
-        if !has_same_rows {
-            range_index::remove(&mut metadata, &schema);
-        }
+        describe_added_columns(&mut metadata, &schema, added);
         metadata.into_iter().for_each(|entry| writer.append_key_value_metadata(entry));
         writer.close().map(drop).map_err(written)
     })
 }
 
-fn copy_group(
+fn copy_group<'a>(
     group: &dyn RowGroupReader,
     columns: &[ColumnSource],
     kept: &[bool],
+    added: impl Iterator<Item = (&'a ArrayType, ArrayRef)>,
     writer: &mut SerializedFileWriter<File>,
 ) -> Result<(), ParquetError> {
     let mut out = writer.next_row_group()?;
@@ -75,7 +89,31 @@ fn copy_group(
         copy_column(group, source, kept, &mut to)?;
         to.close()?;
     }
+    for (kind, array) in added {
+        kind.write(&[array], codec_of(group.metadata().column(0))?, &mut out)?;
+    }
     out.close().map(drop)
+}
+
+/// Updates what pandas and Arrow have stored about a file with this schema.
+fn describe_added_columns(metadata: &mut Vec<KeyValue>, schema: &SchemaDescriptor, added: &[AddedColumn]) {
+    let pandas = metadata.iter().find(|entry| entry.key == PANDAS).and_then(|entry| entry.value.as_deref());
+    let pandas = pandas.and_then(|pandas| AddedColumn::pandas_metadata(pandas, added));
+    if pandas.is_none() && added.is_empty() {
+        return;
+    }
+
+    // PyArrow reads pandas' metadata within the Arrow schema.
+    let declared = parquet_to_arrow_schema(schema, Some(metadata)).ok();
+    let declared = declared.map(|declared| encode_arrow_schema(&AddedColumn::append_to(&declared, added)));
+    metadata.retain(|entry| entry.key != ARROW_SCHEMA_META_KEY || declared.is_some());
+    for entry in metadata {
+        if entry.key == PANDAS && pandas.is_some() {
+            entry.value.clone_from(&pandas);
+        } else if entry.key == ARROW_SCHEMA_META_KEY {
+            entry.value.clone_from(&declared);
+        }
+    }
 }
 
 /// A file does not say its level. The library's default for these two is the lowest, at which a copy would grow.
@@ -91,15 +129,8 @@ fn codec_of(chunk: &ColumnChunkMetaData) -> Result<Compression, ParquetError> {
 
 /// Whether a chunk holds lists of floats that its own writer could not shrink to half their size.
 fn holds_embeddings(chunk: &ColumnChunkMetaData) -> bool {
-    let column = chunk.column_descr();
-    let value_bytes = match (column.physical_type(), column.logical_type_ref()) {
-        (Type::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Float16)) => 2,
-        (Type::FLOAT, _) => 4,
-        (Type::DOUBLE, _) => 8,
-        _ => return false,
-    };
-    column.max_rep_level() > 0
-        && chunk.uncompressed_size() > chunk.num_values().saturating_mul(value_bytes / 2)
+    float_bytes_in_list(chunk.column_descr())
+        .is_some_and(|bytes| chunk.uncompressed_size() > chunk.num_values().saturating_mul(bytes / 2))
 }
 
 fn has_rows(file: &ParquetMetaData) -> bool {

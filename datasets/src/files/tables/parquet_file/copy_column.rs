@@ -1,11 +1,13 @@
 //! Copies the kept rows of one column chunk, a few at a time.
 
+use std::any::Any;
+
 use ::parquet::basic::Type;
 use ::parquet::column::reader::get_typed_column_reader;
 use ::parquet::column::writer::ColumnWriter;
 use ::parquet::data_type::{
-    BoolType, ByteArrayType, DataType, DoubleType, FixedLenByteArrayType, FloatType, Int32Type, Int64Type,
-    Int96Type,
+    AsBytes, BoolType, ByteArray, ByteArrayType, DataType, DoubleType, FixedLenByteArrayType, FloatType,
+    Int32Type, Int64Type, Int96Type,
 };
 use ::parquet::errors::{ParquetError, Result};
 use ::parquet::file::metadata::ColumnChunkMetaData;
@@ -13,12 +15,13 @@ use ::parquet::file::reader::RowGroupReader;
 use ::parquet::file::writer::SerializedColumnWriter;
 
 use super::BATCH_BYTES;
+use super::batches::{MAX_MEASURED_ROWS, MIN_BATCH_ROWS, measured_rows, shares_prefixes};
 use super::common_schema::ColumnSource;
 
 /// The least memory that a decoded value is taken to need, with its levels.
 const BYTES_PER_VALUE: i64 = 16;
-/// Limits a batch where some rows are much longer than the average.
-const MAX_BATCH_ROWS: u64 = 1 << 10;
+/// The pages of a smaller chunk may all stay in memory.
+const SMALL_CHUNK_BYTES: i64 = 4 << 20;
 
 pub(super) fn copy_column(
     group: &dyn RowGroupReader,
@@ -46,7 +49,9 @@ fn copy_typed<T: DataType>(
     to: &mut SerializedColumnWriter<'_>,
 ) -> Result<()> {
     let chunk = group.metadata().column(source.column);
-    let batch_rows = batch_rows(chunk, kept.len());
+    let most_rows = batch_rows(chunk, kept.len());
+    let is_measured = shares_prefixes(chunk);
+    let mut batch_rows = if is_measured { most_rows.min(MIN_BATCH_ROWS) } else { most_rows };
     let mut from = get_typed_column_reader::<T>(group.get_column_reader(source.column)?);
 
     while !kept.is_empty() {
@@ -67,6 +72,10 @@ fn copy_typed<T: DataType>(
                 "a column has values, though its footer says otherwise".to_owned(),
             ));
         }
+        if is_measured {
+            let bytes = values.iter().map(|value| value.as_bytes().len()).sum();
+            batch_rows = measured_rows(rows, bytes).min(most_rows);
+        }
 
         let mut is_value_kept = levels.retain(entries, kept, &source.definition_levels).into_iter();
         values.retain(|_| is_value_kept.next() == Some(true));
@@ -77,17 +86,33 @@ fn copy_typed<T: DataType>(
 
         if source.is_retyped {
             levels.write_without_values(to.untyped())?;
-        } else {
-            to.typed::<T>().write_batch(&values, Some(&levels.definition), Some(&levels.repetition))?;
+            continue;
         }
+
+        // The writer holds its pages back for as long as it has a dictionary.
+        let to = to.typed::<T>();
+        if to.get_total_bytes_written() == 0
+            && chunk.uncompressed_size() > SMALL_CHUNK_BYTES
+            && let Some(texts) = (&mut values as &mut dyn Any).downcast_mut::<Vec<ByteArray>>()
+        {
+            detach(texts);
+        }
+        to.write_batch(&values, Some(&levels.definition), Some(&levels.repetition))?;
     }
     Ok(())
+}
+
+/// Copies values out of their pages. Each is a slice of one, so a dictionary would keep a whole page for each entry.
+fn detach(values: &mut [ByteArray]) {
+    for value in values {
+        *value = value.data().to_vec().into();
+    }
 }
 
 fn batch_rows(chunk: &ColumnChunkMetaData, rows: usize) -> usize {
     let bytes = chunk.uncompressed_size().max(chunk.num_values().saturating_mul(BYTES_PER_VALUE));
     let row_bytes = bytes.cast_unsigned() / rows as u64;
-    (BATCH_BYTES / row_bytes.max(1)).clamp(1, MAX_BATCH_ROWS) as usize
+    (BATCH_BYTES / row_bytes.max(1)).clamp(1, MAX_MEASURED_ROWS as u64) as usize
 }
 
 /// Where the nulls and the lists of some rows are. An entry with the repetition level 0 begins a row, and only one

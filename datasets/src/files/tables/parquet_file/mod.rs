@@ -3,12 +3,13 @@
 //! The library decodes the chosen columns into Arrow batches, and verifies page checksums. It trusts the lengths that a
 //! file declares, and some damaged files make it panic; a panic becomes an error.
 
+mod batches;
 mod common_schema;
 mod copy;
 mod copy_column;
 mod float_lists;
 mod footprint;
-mod range_index;
+mod part_column;
 mod schema;
 mod vector_shards;
 
@@ -16,10 +17,7 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 
-use ::parquet::arrow::ProjectionMask;
-use ::parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
-};
+use ::parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::RowGroupMetaData;
 use ::parquet::file::reader::{FileReader, SerializedFileReader};
@@ -28,6 +26,7 @@ use arrow_schema::{ArrowError, SchemaRef};
 
 pub(crate) use self::copy::{check_copy, copy};
 pub(crate) use self::footprint::Footprint;
+pub(crate) use self::part_column::PartColumn;
 pub(crate) use self::vector_shards::VectorShards;
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::encoding::Encoding;
@@ -36,9 +35,8 @@ use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
 use crate::files::{Context, FileError, Mode, NO_ROWS, memory};
 
-/// A batch has about this many bytes, but at least this many rows.
+/// A batch has about this many bytes.
 const BATCH_BYTES: u64 = 1 << 20;
-const MIN_BATCH_ROWS: u64 = 16;
 /// The most that the library allocates for the metadata, and to read or write a column beside its pages.
 const BYTES_PER_FOOTER_BYTE: u64 = 16;
 const BYTES_PER_COLUMN: u64 = 8 << 10;
@@ -104,37 +102,6 @@ impl ParquetFile {
         all.filter(|(position, group)| self.groups.contains(position) && group.num_rows() != 0)
     }
 
-    /// How many rows of some stored columns take about `bytes`. Refuses a batch that memory cannot hold.
-    fn batch_rows(group: &RowGroupMetaData, stored: &[usize], bytes: u64) -> Result<usize, Fault> {
-        check_size(group)?;
-        let size = |&at: &usize| {
-            group.column(at).uncompressed_size().max(group.column(at).num_values().saturating_mul(8))
-        };
-        let rows = group.num_rows().cast_unsigned();
-        let row_bytes = stored.iter().map(size).fold(0, i64::saturating_add).cast_unsigned() / rows + 1;
-        let batch_rows = (bytes / row_bytes).max(MIN_BATCH_ROWS).min(rows);
-        memory::check(row_bytes.saturating_mul(2 * batch_rows))?;
-        Ok(batch_rows as usize)
-    }
-
-    /// Reads top-level columns of one row group, in batches of about `bytes`.
-    fn batches(
-        &self,
-        position: usize,
-        roots: &[usize],
-        bytes: u64,
-    ) -> Result<ParquetRecordBatchReader, Fault> {
-        let group = self.metadata.metadata().row_group(position);
-        let stored: Vec<usize> =
-            (0..self.roots.len()).filter(|&at| roots.binary_search(&self.roots[at]).is_ok()).collect();
-        let batch_rows = Self::batch_rows(group, &stored, bytes)?;
-        Ok(ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.try_clone()?, self.metadata.clone())
-            .with_projection(ProjectionMask::leaves(self.metadata.parquet_schema(), stored))
-            .with_row_groups(vec![position])
-            .with_batch_size(batch_rows)
-            .build()?)
-    }
-
     fn damaged(&self, roots: &[usize], error: ArrowError) -> Fault {
         let cause = if let ArrowError::ParquetError(cause) = error { cause } else { error.to_string() };
         let fault =
@@ -188,23 +155,12 @@ impl Columnar for ParquetFile {
 
     fn head(&mut self, root: usize) -> Option<ArrayRef> {
         let (first, _) = self.row_groups().next()?;
-        Some(self.batches(first, &[root], 0).ok()?.next()?.ok()?.column(0).clone())
+        Some(self.head_reader(first, root).ok()?.next()?.ok()?.column(0).clone())
     }
 
     fn for_each_batch(self, roots: &[usize], take: &mut TakeBatch<'_>) -> Result<(), Fault> {
         without_panic(|| {
-            for (position, group) in self.row_groups() {
-                let (mut got, expected) = (0, group.num_rows().cast_unsigned());
-                for batch in self.batches(position, roots, BATCH_BYTES)? {
-                    let batch = batch.map_err(|error| self.damaged(roots, error))?;
-                    got += batch.num_rows() as u64;
-                    take(&batch)?;
-                }
-                if got != expected {
-                    return Err(FileError::Length { what: "rows of a column", got, expected }.into());
-                }
-            }
-            Ok(())
+            self.row_groups().try_for_each(|(position, _)| self.read_group(position, roots, take))
         })
     }
 }

@@ -18,6 +18,7 @@ use crate::files::input::{parts, signature};
 use crate::files::source::Source;
 use crate::files::tables::columnar::{self, Columnar, StoredRows, StoredType};
 use crate::files::tables::encoding::Encoding;
+use crate::files::write::array_bytes;
 use crate::files::{Context, Extent, Mode, ReadOptions, Reading, Rows, memory};
 use crate::scratch::ScratchFile;
 use crate::workers::{Workers, take_front};
@@ -127,21 +128,32 @@ impl<'a> VectorShards<'a> {
         let first_row = self.extent.rows;
         let mut shard =
             VectorShard { source, choice, element, is_regular: true, first_row, pieces: Vec::new() };
-        self.add_row_groups(&file, &mut shard)?;
+        let id_bytes = shard.choice.id.map_or(0, |id| sample_id_bytes(&mut file, id));
+        self.add_row_groups(&file, &mut shard, id_bytes)?;
         let decoder_bytes = Footprint::of(&shard.source).ok()?.memory + BATCH_COPIES * BATCH_BYTES;
         self.extent.decoder_bytes = self.extent.decoder_bytes.max(decoder_bytes);
         self.shards.push(shard);
         Some(())
     }
 
-    fn add_row_groups(&mut self, file: &ParquetFile, shard: &mut VectorShard) -> Option<()> {
+    fn add_row_groups(
+        &mut self,
+        file: &ParquetFile,
+        shard: &mut VectorShard,
+        sampled_id_bytes: u64,
+    ) -> Option<()> {
         let Extent { dim, rows: total, id_bytes, .. } = &mut self.extent;
         for (position, group) in file.row_groups() {
             let rows = usize::try_from(group.num_rows()).ok()?;
             let values = group.columns().get(shard.choice.components[0])?.num_values();
             shard.is_regular &= usize::try_from(values).ok() == rows.checked_mul(*dim);
             if let Some(id) = shard.choice.id {
-                let stored = group.columns().get(id)?.uncompressed_size().cast_unsigned();
+                let chunk = group.columns().get(id)?;
+                let decoded = match chunk.unencoded_byte_array_data_bytes() {
+                    Some(bytes) => bytes.cast_unsigned(),
+                    None => sampled_id_bytes.checked_mul(rows as u64)?,
+                };
+                let stored = chunk.uncompressed_size().cast_unsigned().max(decoded);
                 *id_bytes = id_bytes.checked_add(stored)?.checked_add(ID_BYTES.checked_mul(rows as u64)?)?;
             }
 
@@ -283,6 +295,12 @@ impl<'a> VectorShards<'a> {
         without_panic(|| read_rows(file, &rows, &shard.choice, &mut context, &mut write))?;
         if offset == end { Ok(context.ids.unwrap_or_default()) } else { Err(changed()) }
     }
+}
+
+/// The average size of the first ids. Not every footer says how large they are once they are decoded.
+fn sample_id_bytes(file: &mut ParquetFile, id: usize) -> u64 {
+    let head = file.head(file.leaves[id].root);
+    head.map_or(0, |ids| (array_bytes(&ids) / ids.len().max(1)) as u64)
 }
 
 /// As [`StoredRows::read`], but faster for f32.

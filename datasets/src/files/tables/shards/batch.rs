@@ -38,7 +38,6 @@ pub(crate) struct Batch {
 pub(super) enum Content {
     Lines(Lines),
     /// The cells of the [`TextColumns`], row by row.
-    #[cfg(feature = "parquet")]
     Cells(Vec<Field>),
 }
 
@@ -92,11 +91,10 @@ impl TextRow {
 }
 
 impl Batch {
-    /// `None` for Parquet.
+    /// `None` for Parquet and Arrow.
     pub(crate) const fn lines(&self) -> Option<&Lines> {
         match &self.content {
             Content::Lines(lines) => Some(lines),
-            #[cfg(feature = "parquet")]
             Content::Cells(_) => None,
         }
     }
@@ -104,9 +102,7 @@ impl Batch {
 
 impl Shard {
     /// Reads all rows, and returns their number.
-    #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "lines are read whole"))]
     pub(crate) fn read<S: BatchSink>(&self, columns: &TextColumns, sink: &mut S) -> Result<usize, S::Error> {
-        #[cfg(feature = "parquet")]
         if !self.has_lines() {
             return self.read_cells(columns, sink);
         }
@@ -157,7 +153,6 @@ impl Shard {
                 Content::Lines(lines) => {
                     &mut parse(lines.row(at)).map_err(|fault| self.error_in_line(lines.line_of(at), fault))?
                 }
-                #[cfg(feature = "parquet")]
                 Content::Cells(cells) => &mut cells[at * names.len()..][..names.len()],
             };
             row.fill(first_row + at, fields, columns);

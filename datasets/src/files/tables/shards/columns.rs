@@ -46,6 +46,10 @@ impl Shard {
         options: &TextOptions,
         admit_long_line: impl FnMut() -> Result<(), E>,
     ) -> Result<Option<TextColumns>, E> {
+        if self.is_empty_arrow() {
+            return Ok(None);
+        }
+
         // The usual sample can be most of a shard. An exact name wins whatever else that holds.
         if let Ok(columns) = TextColumns::choose(&self.names_in_first_line(admit_long_line)?, options)
             && columns.are_spelled_as(options)

@@ -1,5 +1,7 @@
 //! Finds the shards that some paths name, with their formats and their names relative to each other.
 
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Component, Path, PathBuf};
 
 use super::{Shard, Stamp};
@@ -9,7 +11,7 @@ use crate::files::input::{parts, signature};
 use crate::files::source::Source;
 use crate::files::tables::encoding::Encoding;
 use crate::files::tables::table::Part;
-use crate::files::tables::text;
+use crate::files::tables::{arrow_file, text};
 use crate::files::{Compression, Dialect, LoadError, NO_ROWS, Table};
 
 /// The largest window of Zstandard without `--long` or `--ultra`.
@@ -51,9 +53,12 @@ impl Listing {
             }
             let Some(shard) = opener.open(&part).map_err(|fault| refuse(fault.in_part(&part, path, None)))?
             else {
-                let reason = format!("{} is neither JSON Lines nor Parquet", part.display());
+                let reason = format!("{} is not JSON Lines, Parquet, Arrow or .npy", part.display());
                 return Err(ListingError::Unsupported(reason));
             };
+            if dialect.id_spelling.is_some() && matches!(shard.part.encoding, Encoding::Arrow) {
+                return Err(ListingError::Unsupported("--id-spelling is given for Arrow".to_owned()));
+            }
             shards.push(shard);
         }
 
@@ -117,6 +122,8 @@ impl Opener<'_> {
             "jsonl" | "ndjson" | "json" => Encoding::JsonLines,
             #[cfg(feature = "parquet")]
             "parquet" | "parq" | "pq" => Encoding::Parquet,
+            "arrow" | "arrows" | "feather" | "ipc" if !source.is_compressed => Encoding::Arrow,
+            "npy" if !source.is_compressed => Encoding::Npy,
             #[cfg(feature = "parquet")]
             _ if self.is_split && signature::is_parquet(path)? => Encoding::Parquet,
             _ => return Ok(None),
@@ -134,7 +141,9 @@ impl Opener<'_> {
             Encoding::Parquet if stamp.bytes > 0 => {
                 crate::files::tables::parquet_file::Footprint::of(&source)?.memory
             }
-            _ if compression == Compression::Zstd => zstd_window(&start),
+            // A batch is held as it was read, filtered and encoded. Damage is reported when the shard is read.
+            Encoding::Arrow => arrow_file::outline(&source).map_or(0, |outline| 3 * outline.message_bytes),
+            _ if compression == Compression::Zstd => zstd_window(&first_frame(path)?),
             _ => 0,
         };
         Ok(Some(Shard {
@@ -149,7 +158,26 @@ impl Opener<'_> {
     }
 }
 
-/// The window that the first frame declares (RFC 8878, section 3.1.1.1).
+/// The start of the first frame that has content. `pzstd` writes one to skip before each.
+fn first_frame(path: &Path) -> io::Result<Vec<u8>> {
+    const MAX_HEADER_BYTES: u64 = 18;
+
+    let mut file = File::open(path)?;
+    let mut offset = 0;
+    loop {
+        let mut start = Vec::new();
+        file.seek(SeekFrom::Start(offset))?;
+        (&file).take(MAX_HEADER_BYTES).read_to_end(&mut start)?;
+        match *start {
+            [0x50..=0x5f, 0x2a, 0x4d, 0x18, a, b, c, d, ..] => {
+                offset += 8 + u64::from(u32::from_le_bytes([a, b, c, d]))
+            }
+            _ => return Ok(start),
+        }
+    }
+}
+
+/// The window that a frame declares (RFC 8878, section 3.1.1.1).
 fn zstd_window(start: &[u8]) -> u64 {
     const SINGLE_SEGMENT: u8 = 1 << 5;
 

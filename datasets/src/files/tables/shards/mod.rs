@@ -1,13 +1,13 @@
-//! The JSON Lines and Parquet files of a corpus, read in batches that any thread can decode.
+//! The JSON Lines, Parquet and Arrow files of a corpus, read in batches that any thread can decode. Shards of `.npy`
+//! are only counted and copied.
 //!
 //! Rows and texts are those of [`load_texts`](crate::files::load_texts), whose parsers are used here too.
 
 mod batch;
+mod columnar_shard;
 mod columns;
 mod lines;
 mod listing;
-#[cfg(feature = "parquet")]
-mod parquet_shard;
 
 use std::fs::File;
 use std::io;
@@ -80,18 +80,13 @@ impl Shard {
 
     /// As [`Texts::format`](crate::files::Texts::format).
     pub(crate) const fn format(&self) -> &'static str {
-        if self.is_presumed_lines || self.is_document() {
-            "json"
-        } else if self.has_lines() {
-            "jsonl"
-        } else {
-            "parquet"
+        match self.part.encoding {
+            _ if self.is_presumed_lines || self.is_document() => "json",
+            Encoding::JsonLines => "jsonl",
+            Encoding::Arrow => "arrow",
+            Encoding::Npy => "npy",
+            _ => "parquet",
         }
-    }
-
-    /// A warning if a copy of some rows lacks the shard's index.
-    pub(crate) fn lost_index_warning(&self) -> Option<String> {
-        self.part.lost_index_warning()
     }
 
     /// Whether its readers have skipped bad lines so far.

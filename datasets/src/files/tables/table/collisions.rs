@@ -1,68 +1,77 @@
 //! Finds the columns of CSV in which distinct texts are one number, such as the sections `1.1` and `1.10`.
 //!
-//! Of two such texts, one ends in a zero after its point or has an exponent. A first pass collects those, and a second
-//! looks for their values in another spelling.
+//! Of two such texts, one ends in a zero and has more decimals than the other. Few columns have both kinds, and only
+//! those are read again. A text with an exponent is nothing but a number.
 
 use foldhash::HashMap;
 
 use crate::files::cells::field::{Field, Heading, Scalar};
 use crate::files::cells::marks::Mark;
+use crate::files::error::Fault;
+use crate::files::memory::Meter;
 
-/// The most texts that are collected, in all columns together.
-const MAX_TEXTS: usize = 1 << 17;
-
-pub(super) struct Collisions {
-    columns: Vec<Column>,
-    max_texts_per_column: usize,
+/// How many decimals the numbers of a column have.
+#[derive(Clone, Default)]
+pub(super) struct Decimals {
+    fewest: Option<usize>,
+    /// Among the numbers that end in a zero.
+    most_with_zero: usize,
 }
 
-#[derive(Clone, Default)]
-struct Column {
-    /// By the bits of their values.
-    texts: HashMap<u64, Box<str>>,
-    has_collision: bool,
+impl Decimals {
+    pub(super) fn observe(&mut self, field: &Field) {
+        if matches!(field.kind.scalar, Scalar::Integer | Scalar::Double)
+            && field.marks.has(Mark::Inferred)
+            && let Some(text) = field.text.as_deref()
+            && let Some(decimals) = decimals(text)
+        {
+            self.fewest = Some(self.fewest.map_or(decimals, |fewest| fewest.min(decimals)));
+            if text.ends_with('0') {
+                self.most_with_zero = self.most_with_zero.max(decimals);
+            }
+        }
+    }
+
+    pub(super) fn may_collide(&self, heading: &Heading) -> bool {
+        heading.kind == Scalar::Double.into()
+            && self.fewest.is_some_and(|fewest| fewest < self.most_with_zero)
+    }
+}
+
+/// The numbers of a column that may have a collision, until one is found.
+#[derive(Default)]
+pub(super) struct Collisions {
+    /// By the bits of the value.
+    decimals: HashMap<u64, usize>,
+    meter: Meter,
+    is_found: bool,
 }
 
 impl Collisions {
-    pub(super) fn new(columns: usize) -> Self {
-        Self {
-            columns: vec![Column::default(); columns],
-            max_texts_per_column: MAX_TEXTS.div_ceil(columns.max(1)),
+    pub(super) fn add(&mut self, text: Option<&str>) -> Result<(), Fault> {
+        if !self.is_found
+            && let Some(text) = text
+            && let Some((value, decimals)) = text.parse::<f64>().ok().zip(decimals(text))
+        {
+            self.meter.add(size_of::<(u64, usize)>())?;
+            self.is_found = *self.decimals.entry(value.to_bits()).or_insert(decimals) != decimals;
         }
+        Ok(())
     }
 
-    /// The first pass over a row, whose cells have their types.
-    pub(super) fn collect(&mut self, row: &[Field]) {
-        for (column, field) in self.columns.iter_mut().zip(row) {
-            if field.kind.scalar == Scalar::Double
-                && field.marks.has(Mark::Inferred)
-                && column.texts.len() < self.max_texts_per_column
-                && let Some(text) = field.text.as_deref()
-                && (text.ends_with('0') || text.contains(['e', 'E']))
-                && let Ok(value) = text.parse::<f64>()
-            {
-                column.texts.entry(value.to_bits()).or_insert_with(|| text.into());
-            }
+    /// Makes it a column of texts if there is a collision.
+    pub(super) fn apply(self, heading: &mut Heading) {
+        if self.is_found {
+            heading.kind = Scalar::Text.into();
+            heading.marks.add_if(true, Mark::Collision);
         }
     }
+}
 
-    /// The second pass over a row.
-    pub(super) fn compare<'a>(&mut self, row: impl Iterator<Item = Option<&'a str>>) {
-        for (column, text) in self.columns.iter_mut().zip(row) {
-            if !column.has_collision
-                && !column.texts.is_empty()
-                && let Some(text) = text
-                && let Ok(value) = text.parse::<f64>()
-            {
-                column.has_collision =
-                    column.texts.get(&value.to_bits()).is_some_and(|other| **other != *text);
-            }
-        }
-    }
-
-    pub(super) fn mark(self, headings: &mut [Heading]) {
-        for (heading, column) in headings.iter_mut().zip(self.columns) {
-            heading.marks.add_if(column.has_collision, Mark::Collision);
-        }
+/// The digits after the point; `None` for a number with an exponent.
+fn decimals(number: &str) -> Option<usize> {
+    match number.bytes().rposition(|byte| matches!(byte, b'.' | b'e' | b'E')) {
+        Some(at) => (number.as_bytes()[at] == b'.').then_some(number.len() - at - 1),
+        None => Some(0),
     }
 }

@@ -1,10 +1,11 @@
 //! Copies some rows of a table, to its own format or to another.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, BufWriter, Write};
 
-use super::collisions::Collisions;
+use super::whole::WholeTable;
 use super::{Part, Table};
+use crate::files::cells::field::Typed;
 use crate::files::error::Fault;
 use crate::files::source::Source;
 use crate::files::tables::encoding::{Encoding, Keep, Purpose};
@@ -17,7 +18,8 @@ const UNREAD_IN_XLS: &str = "links and comments of an .xls file are not copied, 
                              become visible; save it as .xlsx to learn whether it has any";
 
 impl Table {
-    /// Writes the rows for which `keep` is true, with all columns.
+    /// Writes the rows for which `keep` is true, with all columns. Values in the names of folders (`year=2024`) and an
+    /// index that pandas stored as a range become further columns.
     ///
     /// Within one format the values stay exactly as they are. Between formats each column gets the nearest type.
     pub fn copy(&self, keep: &dyn Fn(usize) -> bool, file: File, format: FileFormat) -> io::Result<()> {
@@ -62,7 +64,7 @@ impl Table {
             }
             FileFormat::Arrow => Err(Fault::content("only some parts are Arrow; write another format")),
             FileFormat::Lines => Ok(()),
-            _ => self.check_columns(),
+            _ => self.with_nesting().check_columns(),
         };
         checked.map_err(|fault| self.error(fault))
     }
@@ -104,18 +106,32 @@ impl Table {
         let sources: Vec<&Source> = self.parts.iter().map(|part| &part.source).collect();
         let is_delimited =
             |part: &Part| part.source.converted_from.is_none() && matches!(part.encoding, Encoding::Csv(_));
+        // The names of JSON Lines take a pass over the file, which a plain copy does not need.
+        let copies_json =
+            format == FileFormat::JsonLines && self.all_are(|part| matches!(part, Encoding::JsonLines));
+        if copies_json && self.partitions().is_empty() {
+            return text::copy_lines(&sources, true, keep, file);
+        }
+
+        let whole = WholeTable::new(self)?;
         match (format, &self.parts[0].encoding) {
             #[cfg(feature = "parquet")]
             (FileFormat::Parquet, _) if self.all_are(|part| matches!(part, Encoding::Parquet)) => {
-                crate::files::tables::parquet_file::copy(&sources, keep, file)
+                crate::files::tables::parquet_file::copy(&sources, &whole.added, keep, file)
+            }
+            #[cfg(feature = "parquet")]
+            (FileFormat::Parquet, _) if let Some(types) = whole.all_array_types()? => {
+                whole.copy_arrays(&types, keep, file)
             }
             (FileFormat::Arrow, _) if self.all_are(|part| matches!(part, Encoding::Arrow)) => {
-                arrow_file::copy(&sources, keep, file).map(|changes| warnings.extend(changes))
+                arrow_file::copy(&sources, &whole.added, keep, file).map(|changes| warnings.extend(changes))
             }
-            (FileFormat::JsonLines, _) if self.all_are(|part| matches!(part, Encoding::JsonLines)) => {
-                text::copy_lines(&sources, true, keep, file)
+            _ if copies_json && whole.has_only_objects()? => whole.copy_objects(keep, file),
+            (FileFormat::Lines, Encoding::Lines) => {
+                let lost = whole.added.iter().map(|column| &column.name);
+                warnings.extend(lost.map(|name| format!("column `{name}`: a .txt file has no place for it")));
+                text::copy_lines(&sources, false, keep, file)
             }
-            (FileFormat::Lines, Encoding::Lines) => text::copy_lines(&sources, false, keep, file),
             (FileFormat::Csv | FileFormat::Tsv, Encoding::Csv(shape))
                 if self.parts.iter().all(is_delimited) =>
             {
@@ -125,12 +141,14 @@ impl Table {
                     (_, b';') => b';',
                     _ => sources[0].given_delimiter.unwrap_or(b','),
                 };
-                self.copy_cells(shape.has_header, delimiter, keep, file)
+                whole.copy_cells(shape.has_header, delimiter, keep, file)
             }
-            _ => self.convert(keep, file, format).map(|changes| warnings.extend(changes)),
+            _ => whole.convert(keep, file, format).map(|changes| warnings.extend(changes)),
         }
     }
+}
 
+impl WholeTable {
     fn copy_cells(
         &self,
         has_header: bool,
@@ -138,8 +156,7 @@ impl Table {
         keep: &mut Keep<'_>,
         mut file: File,
     ) -> Result<(), Fault> {
-        text::copy_byte_order_mark(&self.parts[0].source, &mut file)?;
-        let names = self.all_names()?;
+        text::copy_byte_order_mark(&self.table.parts[0].source, &mut file)?;
         let mut file = csv::WriterBuilder::new().delimiter(delimiter).from_writer(file);
         let mut write = |cells: &mut dyn Iterator<Item = &str>| {
             file.write_record(cells).map_err(|error| match error.into_kind() {
@@ -148,43 +165,64 @@ impl Table {
             })
         };
         if has_header {
-            write(&mut names.iter().map(String::as_str))?;
+            write(&mut self.names().iter().map(String::as_str))?;
         }
-        self.scan(
-            &names,
-            &(0..names.len()).collect::<Vec<_>>(),
-            Purpose::Untyped,
-            &mut |fields| match keep() {
-                true => Ok(write(&mut fields.iter().map(|field| field.text.as_deref().unwrap_or_default()))?),
-                false => Ok(()),
-            },
-        )?;
+        self.scan(&self.all_columns(), Purpose::Untyped, &mut |fields| match keep() {
+            true => Ok(write(&mut fields.iter().map(|field| field.text.as_deref().unwrap_or_default()))?),
+            false => Ok(()),
+        })?;
+        Ok(file.flush()?)
+    }
+
+    /// Whether the lines of all parts are objects, and not arrays.
+    fn has_only_objects(&self) -> Result<bool, Fault> {
+        for part in &self.table.parts {
+            if text::holds_arrays(&part.source)? == Some(true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Copies JSON Lines as they are, with the added columns at the end of each object.
+    fn copy_objects(&self, keep: &mut Keep<'_>, file: File) -> Result<(), Fault> {
+        let mut file = BufWriter::new(file);
+        for (at, part) in self.table.parts.iter().enumerate() {
+            let mut members = Vec::new();
+            for column in &self.added {
+                let cell = column.cell(at, 0);
+                let value = serde_json::to_string(&Typed(cell.kind, cell.text.as_deref()))
+                    .map_err(io::Error::from)?;
+                members.push(format!("{}:{value}", serde_json::json!(column.name)));
+            }
+            let members = members.join(",");
+
+            text::for_each_kept_line(&part.source, true, keep, &mut |line| match line
+                .trim_end()
+                .strip_suffix('}')
+                .filter(|_| !members.is_empty())
+            {
+                Some(open) if open.trim() == "{" => writeln!(file, "{open}{members}}}"),
+                Some(open) => writeln!(file, "{open},{members}}}"),
+                None => writeln!(file, "{line}"),
+            })?;
+        }
         Ok(file.flush()?)
     }
 
     /// A first pass finds the types. Returns the warnings.
     fn convert(&self, keep: &mut Keep<'_>, file: File, format: FileFormat) -> Result<Vec<String>, Fault> {
-        let names = self.all_names()?;
-        let all: Vec<usize> = (0..names.len()).collect();
-        let mut collisions = Collisions::new(names.len());
-        let mut headings = self.scan(&names, &all, Purpose::Typed, &mut |fields| {
-            collisions.collect(fields);
-            Ok(())
-        })?;
+        let all = self.all_columns();
+        let mut headings = self.scan_types(&all, format, &mut |_| Ok(()))?;
         Heading::make_distinct(&mut headings, &[]);
 
         let mut table = TableWriter::with_headings(file, format, &[], &headings)?;
         table.keep_columns_hidden()?;
-        self.scan(&names, &all, Purpose::Untyped, &mut |fields| {
-            if keep() {
-                collisions.compare(fields.iter().map(|field| field.text.as_deref()));
-                table.copy_row(fields)?;
-            }
-            Ok(())
+        self.scan(&all, Purpose::Untyped, &mut |fields| match keep() {
+            true => Ok(table.copy_row(fields)?),
+            false => Ok(()),
         })?;
         table.finish()?;
-
-        collisions.mark(&mut headings);
         Ok(changes::warnings(&headings, format, format == FileFormat::Excel))
     }
 }

@@ -4,7 +4,6 @@ use super::Table;
 use crate::files::LoadError;
 use crate::files::cells::field::Field;
 use crate::files::cells::spelling::CellType;
-use crate::files::columns::find;
 use crate::files::error::Fault;
 use crate::files::memory::Meter;
 use crate::files::tables::encoding::Purpose;
@@ -54,12 +53,7 @@ impl Table {
 
     fn read_keys(&self, flag: &str, columns: &[String]) -> Result<Keys, Fault> {
         let names = self.all_names()?;
-        let known: Vec<&str> = names.iter().map(String::as_str).collect();
-        let wanted: Vec<usize> = if *columns == names {
-            (0..names.len()).collect()
-        } else {
-            columns.iter().map(|name| find(&known, name, flag, "column")).collect::<Result<_, _>>()?
-        };
+        let wanted = super::kept::positions(&names, flag, columns)?;
 
         let mut keys =
             Keys { types: vec![CellType::Missing; wanted.len()], cells: Vec::new(), unknown: Vec::new() };

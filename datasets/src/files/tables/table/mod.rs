@@ -2,27 +2,38 @@
 //!
 //! It remembers how the file was read, so its rows have the same numbers as those.
 
+#[cfg(feature = "parquet")]
+mod arrays;
 mod collisions;
 mod copy;
+mod kept;
 mod keys;
+mod whole;
 
 use std::path::{Path, PathBuf};
 
-use self::collisions::Collisions;
+use arrow_schema::SchemaRef;
+
+pub use self::kept::{KeepableColumns, KeptColumns};
 pub use self::keys::Keys;
-use super::arrow_file::ArrowFile;
-use super::columnar;
+use super::arrow_file::{self, ArrowFile};
+use super::columnar::{self, Columnar};
 use super::encoding::{Encoding, Purpose, Visit};
-use super::text;
 #[cfg(feature = "parquet")]
-use super::{columnar::Columnar, parquet_file::ParquetFile};
+use super::parquet_file::{Footprint, ParquetFile};
+use super::range_index::RangeIndex;
+use super::text;
 use crate::files::cells::field::{Field, Heading};
-use crate::files::columns::find;
 use crate::files::error::Fault;
 use crate::files::memory::Meter;
+use crate::files::rows::dense::Array;
+use crate::files::rows::elements::Element;
+use crate::files::rows::npy_header::Header;
 use crate::files::source::Source;
 use crate::files::write::FileFormat;
 use crate::files::{LoadError, TextOptions};
+
+const NO_COLUMNS: &str = "an array has no named columns";
 
 /// One file of a table.
 #[derive(Debug, Clone)]
@@ -41,6 +52,7 @@ impl Part {
             #[cfg(feature = "parquet")]
             Encoding::Parquet => Ok(columnar::names(&ParquetFile::open(&self.source)?)),
             Encoding::Arrow => Ok(columnar::names(&ArrowFile::open(&self.source)?)),
+            Encoding::Npy => Err(Fault::usage(NO_COLUMNS)),
         }
     }
 
@@ -64,17 +76,41 @@ impl Part {
         Ok((self.clone(), names))
     }
 
-    /// A warning if pandas has stored a named index as a range, which a copy of some rows cannot keep.
-    pub(crate) fn lost_index_warning(&self) -> Option<String> {
-        let name = match self.encoding {
+    /// The same file, in which a struct, a map or a list of structs is one column.
+    pub(crate) fn with_nesting(&self) -> Self {
+        let mut part = self.clone();
+        part.source.keeps_nesting = true;
+        part
+    }
+
+    /// `None` for a text format.
+    fn schema(&self) -> Result<Option<SchemaRef>, Fault> {
+        Ok(match self.encoding {
             #[cfg(feature = "parquet")]
-            Encoding::Parquet => columnar::range_index(&ParquetFile::open(&self.source).ok()?),
-            Encoding::Arrow => columnar::range_index(&ArrowFile::open(&self.source).ok()?),
+            Encoding::Parquet => Some(ParquetFile::open(&self.source)?.schema()),
+            Encoding::Arrow => Some(ArrowFile::open(&self.source)?.schema()),
             _ => None,
-        }?;
-        Some(format!(
-            "the index `{name}` is stored as a range, and is not copied; save the table with index=True"
-        ))
+        })
+    }
+
+    /// The number of rows, if the file states it.
+    pub(crate) fn declared_rows(&self) -> Result<Option<usize>, Fault> {
+        Ok(match self.encoding {
+            #[cfg(feature = "parquet")]
+            Encoding::Parquet => Some(Footprint::of(&self.source)?.rows),
+            Encoding::Arrow => Some(arrow_file::outline(&self.source)?.rows),
+            Encoding::Npy => {
+                let header = Header::read(&mut self.source.open()?)?;
+                Some(Array::new(Element::of(&header.descr)?, &header.shape, false)?.rows)
+            }
+            _ => None,
+        })
+    }
+
+    /// The index that pandas has stored as a range. Damage is reported when the rows are read.
+    pub(crate) fn range_index(&self) -> Option<RangeIndex> {
+        let range = RangeIndex::of(self.schema().ok()??.metadata())?;
+        range.fits(self.declared_rows().ok()??).then_some(range)
     }
 
     /// Where it has the `wanted` ones of `names`. Parts may order their columns differently, and CSV may repeat a name.
@@ -116,6 +152,7 @@ impl Part {
                 .and_then(|own| columnar::scan(ParquetFile::open(&self.source)?, &own, purpose, visit)),
             Encoding::Arrow => positions()
                 .and_then(|own| columnar::scan(ArrowFile::open(&self.source)?, &own, purpose, visit)),
+            Encoding::Npy => Err(Fault::usage(NO_COLUMNS)),
         }
     }
 }
@@ -173,26 +210,6 @@ impl Table {
         FileFormat::TABLES.iter().copied().chain(own).collect()
     }
 
-    /// A warning for each thing that other programs take for a column, but that a copy lacks.
-    #[must_use]
-    pub fn omissions(&self) -> Vec<String> {
-        let part = &self.parts[0];
-        let folders =
-            part.source.path.strip_prefix(&self.path).ok().and_then(Path::parent).into_iter().flatten();
-        let partitions = folders.filter_map(|folder| Some(folder.to_str()?.split_once('=')?.0));
-        let warnings =
-            partitions.map(|name| format!("`{name}` is only in the names of folders, and is not copied"));
-        warnings.chain(part.lost_index_warning()).collect()
-    }
-
-    /// The same table, in which a struct, a map or a list of structs is one column of JSON. By default, Parquet and
-    /// Arrow have a column for each field.
-    #[must_use]
-    pub fn with_nesting(mut self) -> Self {
-        self.parts.iter_mut().for_each(|part| part.source.keeps_nesting = true);
-        self
-    }
-
     /// What [`TableWriter::set_property`](crate::files::write::TableWriter::set_property) has stored in its first file.
     #[doc(hidden)]
     #[must_use]
@@ -225,20 +242,12 @@ impl Table {
     pub fn read(&self, flag: &str, columns: &[String]) -> Result<Cells, LoadError> {
         let read = || {
             let names = self.all_names()?;
-            let known: Vec<&str> = names.iter().map(String::as_str).collect();
-            let wanted = columns.iter().map(|name| find(&known, name, flag, "column"));
-            let wanted: Vec<usize> = if *columns == names {
-                (0..names.len()).collect()
-            } else {
-                wanted.collect::<Result<_, _>>()?
-            };
+            let wanted = kept::positions(&names, flag, columns)?;
 
             let mut values = Vec::new();
             let mut unknown = Vec::new();
             let mut meter = Meter::default();
-            let mut collisions = Collisions::new(wanted.len());
-            let mut headings = self.scan(&names, &wanted, Purpose::Typed, &mut |fields| {
-                collisions.collect(fields);
+            let headings = self.scan(&names, &wanted, Purpose::Typed, &mut |fields| {
                 if fields.iter().any(Field::is_unknown) {
                     meter.push(&mut unknown, 0, values.len() / fields.len())?;
                 }
@@ -246,11 +255,6 @@ impl Table {
                     meter.push(&mut values, field.text.as_ref().map_or(0, String::len), field.text.take())
                 })
             })?;
-
-            for row in values.chunks(wanted.len().max(1)) {
-                collisions.compare(row.iter().map(Option::as_deref));
-            }
-            collisions.mark(&mut headings);
             Ok(Cells { headings, values, unknown })
         };
         read().map_err(|fault| self.error(fault))
@@ -279,19 +283,35 @@ impl Table {
     ) -> Result<Vec<Heading>, Fault> {
         let heading = |&at: &usize| Heading::new(&names[at]);
         let mut headings: Vec<_> = wanted.iter().map(heading).collect();
-        let mut rows = 0;
-        for part in &self.parts {
-            let mut typed = |fields: &mut [Field]| {
-                if purpose == Purpose::Typed {
-                    headings.iter_mut().zip(&*fields).for_each(|(column, field)| column.observe(field));
-                }
+        self.scan_parts(names, wanted, purpose, &mut |_, _, fields| {
+            if purpose == Purpose::Typed {
+                headings.iter_mut().zip(&*fields).for_each(|(column, field)| column.observe(field));
+            }
+            visit(fields)
+        })?;
+        Ok(headings)
+    }
+
+    /// Visits each row with the position of its part, and its number there.
+    fn scan_parts(
+        &self,
+        names: &[String],
+        wanted: &[usize],
+        purpose: Purpose,
+        visit: &mut impl FnMut(usize, usize, &mut [Field]) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let mut total = 0;
+        for (at, part) in self.parts.iter().enumerate() {
+            let mut rows = 0;
+            let mut numbered = |fields: &mut [Field]| {
                 rows += 1;
-                visit(fields)
+                visit(at, rows - 1, fields)
             };
-            part.scan(names, wanted, purpose, &mut Vec::new(), &mut typed)
+            part.scan(names, wanted, purpose, &mut Vec::new(), &mut numbered)
                 .map_err(|fault| fault.in_part(&part.source.path, &self.path, None))?;
+            total += rows;
         }
-        self.check_rows(rows).map(|()| headings)
+        self.check_rows(total)
     }
 
     fn check_rows(&self, rows: usize) -> Result<(), Fault> {

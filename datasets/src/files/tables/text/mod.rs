@@ -32,7 +32,7 @@ pub(crate) use jsonl::{
     names_in_line, read as read_jsonl, scan as scan_jsonl,
 };
 pub(crate) use shape::Shape;
-pub(crate) use texts::{copy_lines, find_header, scan_lines};
+pub(crate) use texts::{copy_lines, find_header, for_each_kept_line, scan_lines};
 
 use crate::memory::{fits_in_memory, shortage};
 

@@ -45,15 +45,28 @@ pub(crate) fn copy_lines(
         copy_byte_order_mark(sources[0], &mut file)?;
     }
     for source in sources {
-        each_decoded_line(source, ONE_A_LINE, |line| {
-            if !(is_json && line.trim().is_empty()) && keep() {
-                file.write_all(without_line_end(line).as_bytes())?;
-                file.write_all(b"\n")?;
-            }
-            Ok(true)
+        for_each_kept_line(source, is_json, keep, &mut |line| {
+            file.write_all(line.as_bytes())?;
+            file.write_all(b"\n")
         })?;
     }
     Ok(file.flush()?)
+}
+
+/// Calls `write` with each kept line, without its end. In JSON Lines, a blank line is no row.
+pub(crate) fn for_each_kept_line(
+    source: &Source,
+    is_json: bool,
+    keep: &mut Keep<'_>,
+    write: &mut impl FnMut(&str) -> std::io::Result<()>,
+) -> Result<(), Fault> {
+    each_decoded_line(source, ONE_A_LINE, |line| {
+        if !(is_json && line.trim().is_empty()) && keep() {
+            write(without_line_end(line))?;
+        }
+        Ok(true)
+    })
+    .map(drop)
 }
 
 #[inline]

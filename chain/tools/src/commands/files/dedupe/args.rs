@@ -29,7 +29,8 @@ pub struct DedupeArgs {
     #[arg(long)]
     pub(super) chains: bool,
     /// Write the rows that are kept to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout. A .npy, .npz,
-    /// .arrow or .txt can also keep its own format. DIR/ writes each shard of JSON Lines or Parquet to a new folder.
+    /// .arrow or .txt can also keep its own format. DIR/ writes each shard of JSON Lines, Parquet, Arrow or .npy to a
+    /// new folder.
     #[arg(long, value_name = "FILE")]
     pub(super) out: PathBuf,
     /// List each dropped row, the row that was kept and their score in this .csv, .tsv, .xlsx, .parquet or .jsonl file.

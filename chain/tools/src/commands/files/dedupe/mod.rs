@@ -1,6 +1,6 @@
 //! `dedupe`: the input without its near-duplicates, and the list of those.
 //!
-//! Shingles of JSON Lines and Parquet are compared by `streaming`. All else is `loaded` as one table, in memory or in a
+//! Shingles of JSON Lines, Parquet and Arrow are compared by `streaming`. All else is `loaded` as one table, in memory or in a
 //! scratch file. Both write the same `outputs`, and the same `listing` of the dropped rows.
 
 mod args;

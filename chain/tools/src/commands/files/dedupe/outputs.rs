@@ -70,7 +70,7 @@ impl KeptRows {
     /// Refuses a file that the shards cannot be copied to.
     pub(super) fn check_streamable(&self, job: &Job<'_>, corpus: &Corpus) -> Result<(), Failure> {
         let Self::File(out) = self else { return Ok(()) };
-        out.check_format(FileFormat::TABLES)?;
+        out.check_format(&corpus.formats())?;
         corpus.check_copy(out.format()).map_err(|error| job.failure(error))
     }
 

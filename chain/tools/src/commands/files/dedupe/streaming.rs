@@ -103,7 +103,7 @@ fn write_kept(
             found.write_shards(&shards.folder, control).map_err(|error| job.failure(error))
         }
         KeptRows::File(out) => {
-            let written = out.write_corpus(corpus, found, job.args.input.keep_nesting, control);
+            let written = out.write_corpus(corpus, found, control);
             written.map_err(|error| match error {
                 CorpusError::Output(error) => out.failure(error),
                 error => job.failure(error),

@@ -38,7 +38,7 @@ pub struct PairsArgs {
     #[arg(long, requires = "second", conflicts_with = "groups")]
     pub(super) one_to_one: bool,
     /// Write the rows of FILE that are in no pair, with all their columns, to this file. DIR/ writes each shard of JSON
-    /// Lines or Parquet to a new folder.
+    /// Lines, Parquet, Arrow or .npy to a new folder.
     #[arg(long, value_name = "FILE", requires = "second", conflicts_with = "groups")]
     pub(super) unmatched_left: Option<PathBuf>,
     /// Write the rows of OTHER that are in no pair to this file.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
-use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_datasets::files::write::{Cell, Column, ColumnType};
 use tensor_datasets::files::{Texts, fits_in_memory};
 use tensor_datasets::shingles;
 use tensor_datasets::tasks::corpus::{
@@ -83,7 +83,7 @@ impl<'a> Plan<'a> {
         outputs: Outputs,
     ) -> Result<Option<(CorpusError, Outputs)>, Failure> {
         if let Some(file) = &outputs.unmatched[0] {
-            file.check_format(FileFormat::TABLES)?;
+            file.check_format(&corpus.formats())?;
             corpus.check_copy(file.format()).map_err(|error| job.failure(error))?;
         }
         let loading = job.loading();
@@ -154,8 +154,7 @@ impl<'a> Plan<'a> {
         let rows = shingles(&others.texts, &options)
             .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", self.other.display())))?;
 
-        let mut input = Input::from_texts(job.config, self.other, others, rows, SHINGLES);
-        input.keeps_nesting = job.args.input.keep_nesting;
+        let input = Input::from_texts(job.config, self.other, others, rows, SHINGLES);
         input.add_warnings(job.config, input.text_gaps.warnings());
         if self.score == SetScore::Jaccard {
             input.warn_of_zero_rows(job.config);
@@ -212,7 +211,6 @@ fn write_unmatched(
     let (warnings, name) = match output {
         (Some(file), _) => {
             let table = found.table().map_err(failure)?;
-            let table = if job.args.input.keep_nesting { table.with_nesting() } else { table };
             let stays = Vec::from_iter(is_matched.iter().map(|is_matched| !is_matched));
             (file.write_table(&table, &stays, &monitor.control)?, file.name())
         }
