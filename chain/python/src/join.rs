@@ -1,9 +1,9 @@
 //! Whole tables: joins with a threshold, and the full matrix of scores.
 
-use numpy::IntoPyArray;
+use numpy::{Element, IntoPyArray};
 use pyo3::prelude::*;
-use tensor_datasets::tasks::{self, PairOptions, Tables};
-use tensor_kernels::{Kernels, ScoredPair};
+use tensor_datasets::tasks::{self, PairOptions, RowsView, Tables};
+use tensor_kernels::{Kernels, Metric, ScoredPair, SparseMetric};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -27,6 +27,7 @@ pub(crate) fn join<'py>(
     let left = left.borrow()?;
     let right = right.as_ref().map(PyRows::borrow).transpose()?;
     let mut options = PairOptions::new(metric.parse().map_err(Error::value)?, threshold.parse()?);
+    options.skip_empty_rows = options.threshold.to_f64() > 0.0;
     options.recall = target.map(PyTarget::checked).transpose()?;
 
     let (lists, report) = engine.run_any(py, left.work_with(&right.unwrap_or(left)), |kernels| {
@@ -65,11 +66,22 @@ pub(crate) fn score_matrix<'py>(
 ) -> Result<Bound<'py, PyAny>> {
     let left = left.borrow()?;
     let right = right.borrow()?;
-    let metric = metric.parse().map_err(Error::value)?;
+    let metric: Metric = metric.parse().map_err(Error::value)?;
     let bytes = if in_f32 { size_of::<f32>() } else { size_of::<f64>() };
     check_bytes(left.count.saturating_mul(right.count).saturating_mul(bytes), "the scores")?;
 
     let work = left.work_with(&right);
+    if left.given.is_some() || right.given.is_some() {
+        let tables = py.detach(|| Ok::<_, Error>([left.table()?, right.table()?]))?;
+        let [left, right] = tables.each_ref().map(Table::view);
+        if left.needs_given_values(Some(right), SparseMetric::from(metric).into(), None) {
+            return if in_f32 {
+                given_distances(py, engine, work, [left, right], |distance| distance as f32)
+            } else {
+                given_distances(py, engine, work, [left, right], |distance| distance)
+            };
+        }
+    }
     Ok(if in_f32 {
         let scores = |kernels: &Kernels| {
             Ok(kernels.score_matrix_f32(left.searchable()?, right.searchable()?, metric)?)
@@ -80,4 +92,15 @@ pub(crate) fn score_matrix<'py>(
             |kernels: &Kernels| Ok(kernels.score_matrix(left.searchable()?, right.searchable()?, metric)?);
         engine.run(py, work, scores)?.into_pyarray(py).into_any()
     })
+}
+
+fn given_distances<'py, T: Element + Copy + Default>(
+    py: Python<'py>,
+    engine: &Engine,
+    work: usize,
+    [left, right]: [RowsView<'_>; 2],
+    convert: impl Fn(f64) -> T + Send + Sync,
+) -> Result<Bound<'py, PyAny>> {
+    let distances = |kernels: &Kernels| Ok((tasks::given_distances(kernels, left, right, convert)?, None));
+    Ok(engine.run_any(py, work, distances)?.into_pyarray(py).into_any())
 }

@@ -14,6 +14,7 @@ mod engine;
 mod error;
 mod fork_lock;
 mod frontend;
+mod given;
 mod gpu;
 mod index;
 mod int8;
@@ -37,6 +38,7 @@ use pyo3::prelude::*;
 #[pymodule(gil_used = true)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
+    given::register(module)?;
     kmeans::register(module)?;
     ledger::register(module)?;
     module.add_class::<arrow::ArrowTable>()?;
@@ -66,6 +68,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
     module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
     module.add_function(wrap_pyfunction!(matching::groups, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::why_metric_is_needed, module)?)?;
     module.add_function(wrap_pyfunction!(texts::error_cells, module)?)?;
     module.add_function(wrap_pyfunction!(texts::long_column_warning, module)?)?;
     module.add_function(wrap_pyfunction!(texts::number_punctuation_warning, module)?)?;

@@ -257,6 +257,12 @@ pub(crate) fn groups<'py>(
     Ok((labels.into_pyarray(py), recall))
 }
 
+/// Why `dedupe` has no default metric for so many named numeric columns, if it has none.
+#[pyfunction]
+pub(crate) fn why_metric_is_needed(columns: usize) -> Option<&'static str> {
+    tasks::why_metric_is_needed(columns)
+}
+
 /// The rows with equal `keys`, or else all, without the `unmatchable` ones.
 fn matchable_blocks(rows: usize, keys: Option<&[PyBackedStr]>, unmatchable: &[usize]) -> Result<Vec<Block>> {
     let whole = || Block::whole(rows, 0).map(|block| vec![block]);

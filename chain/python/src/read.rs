@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use numpy::PyArray1;
+use numpy::{Element, PyArray1, PyReadwriteArray1};
 use pyo3::prelude::*;
 use tensor_datasets::files::{
-    Dialect, FileError, IdSpelling, LoadError, PartOrder, ReadOptions, Rows, TextOptions, load, load_texts,
+    Dialect, FileError, IdSpelling, LoadError, Narrowing, PartOrder, ReadOptions, Rows, TextOptions, load,
+    load_texts,
 };
 
 use crate::engine::abandonable;
@@ -43,7 +44,12 @@ pub(crate) fn read(
     let mut options = ReadOptions::default();
     (options.column, options.columns, options.id_column, options.skip_missing, options.standardize) = wanted;
     options.dialect = as_dialect(dialect);
-    let loaded = abandonable(py, move || load(&path, &options))?.map_err(unreadable)?;
+    options.narrowing = Narrowing::Keep;
+    let mut loaded = abandonable(py, move || load(&path, &options))?.map_err(unreadable)?;
+    loaded.rows = match loaded.rows {
+        Rows::Wide(rows) if !py.detach(|| rows.view().is_coarse()) => rows.into_rounded(),
+        rows => rows,
+    };
     let shape = (loaded.rows.rows(), loaded.rows.dim());
     let (values, structure) = match &loaded.rows {
         Rows::Sparse(rows) => {
@@ -51,18 +57,7 @@ pub(crate) fn read(
                 (PyArray1::from_slice(py, rows.indptr()), PyArray1::from_slice(py, rows.indices()));
             (PyArray1::from_slice(py, rows.values()).into_any(), Some(structure))
         }
-        rows => {
-            // NumPy allocates, so that a file larger than memory raises MemoryError.
-            let array = py.import("numpy")?.call_method1("empty", (shape.0 * shape.1, "float32"))?;
-            let mut out: numpy::PyReadwriteArray1<'_, f32> = array.extract()?;
-            let (out, view) = (out.as_slice_mut()?, rows.dense());
-            py.detach(|| {
-                for (to, row) in out.chunks_exact_mut(shape.1).zip(view.iter().flat_map(|view| view.iter())) {
-                    to.copy_from_slice(row);
-                }
-            });
-            (array, None)
-        }
+        rows => (dense_values(py, rows)?, None),
     };
     Ok((
         shape,
@@ -72,6 +67,28 @@ pub(crate) fn read(
         loaded.skipped,
         loaded.warnings.iter().map(|text| as_arguments(text)).collect(),
     ))
+}
+
+/// The values of dense rows, one after the other: float64 if the given ones were kept, and otherwise float32.
+pub(crate) fn dense_values<'py>(py: Python<'py>, rows: &Rows) -> Result<Bound<'py, PyAny>> {
+    let shape = (rows.rows(), rows.dim());
+    match rows {
+        Rows::Wide(rows) => copied(py, shape, rows.view().given().chunks_exact(shape.1)),
+        rows => copied(py, shape, rows.dense().into_iter().flat_map(|view| view.iter())),
+    }
+}
+
+fn copied<'py, 'a, T: Element + Copy + 'a>(
+    py: Python<'py>,
+    (count, dim): (usize, usize),
+    rows: impl Iterator<Item = &'a [T]> + Send,
+) -> Result<Bound<'py, PyAny>> {
+    // NumPy allocates, so that a file larger than memory raises MemoryError.
+    let array = py.import("numpy")?.call_method1("empty", (count * dim, T::get_dtype(py)))?;
+    let mut out: PyReadwriteArray1<'_, T> = array.extract()?;
+    let out = out.as_slice_mut()?;
+    py.detach(|| out.chunks_exact_mut(dim.max(1)).zip(rows).for_each(|(to, row)| to.copy_from_slice(row)));
+    Ok(array)
 }
 
 /// Reads a column of texts.

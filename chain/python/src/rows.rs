@@ -6,6 +6,7 @@ use numpy::{
     PyArrayDyn, PyArrayMethods, PyReadonlyArray1, PyReadonlyArray2, PyReadonlyArrayDyn, PyUntypedArrayMethods,
 };
 use pyo3::prelude::*;
+use tensor_datasets::files::WideView;
 use tensor_datasets::tasks::RowsView;
 use tensor_datasets::tasks::coarse_column;
 use tensor_kernels::{
@@ -16,7 +17,8 @@ use tensor_kernels::{DeltaVector, SparseVec};
 use crate::error::{Error, Result};
 use crate::int8::Scales;
 
-/// Name of the argument, rows, columns, values, whether bytes are packed bits, and the scales of quantised codes.
+/// Name of the argument, rows, columns, values, whether bytes are packed bits, the scales of quantised codes, and the
+/// values before they were rounded.
 #[derive(FromPyObject)]
 pub(crate) struct PyRows<'py>(
     String,
@@ -25,6 +27,7 @@ pub(crate) struct PyRows<'py>(
     PyValues<'py>,
     bool,
     #[pyo3(from_py_with = Scales::extract)] Option<Scales>,
+    Option<PyReadonlyArray2<'py, f64>>,
 );
 
 #[derive(FromPyObject)]
@@ -47,11 +50,12 @@ impl<'py> PyRows<'py> {
             PyValues::F32(array.try_readonly()?),
             false,
             None,
+            None,
         ))
     }
 
     pub(crate) fn borrow(&self) -> Result<Rows<'_>> {
-        let Self(name, count, dim, values, is_packed, scales) = self;
+        let Self(name, count, dim, values, is_packed, scales, given) = self;
         let values = match values {
             PyValues::F32(array) => Values::F32(array.as_slice()?),
             PyValues::U8(array) if *is_packed => Values::Bits(array.as_slice()?),
@@ -62,7 +66,8 @@ impl<'py> PyRows<'py> {
                 Values::Csr(indptr.as_slice()?, indices.as_slice()?, values.as_slice()?)
             }
         };
-        Ok(Rows { name, count: *count, dim: *dim, values })
+        let given = given.as_ref().map(PyReadonlyArray2::as_slice).transpose()?;
+        Ok(Rows { name, count: *count, dim: *dim, values, given })
     }
 }
 
@@ -86,6 +91,7 @@ pub(crate) struct Rows<'a> {
     pub(crate) count: usize,
     pub(crate) dim: usize,
     values: Values<'a>,
+    pub(crate) given: Option<&'a [f64]>,
 }
 
 #[derive(Clone, Copy)]
@@ -173,6 +179,9 @@ impl<'a> Rows<'a> {
         Ok(match self.values {
             Values::Csr(..) => Table::Sparse(self.sparse()?),
             Values::Bits(_) => Table::Borrowed(RowsView::Bits(self.bits()?)),
+            _ if let Some(given) = self.given => {
+                Table::Borrowed(RowsView::Wide(WideView::new(given, self.dense()?)?))
+            }
             _ => Table::Borrowed(self.searchable()?.into()),
         })
     }

@@ -7,6 +7,7 @@ use std::time::Instant;
 use numpy::ndarray::Array2;
 use numpy::{IntoPyArray, PyArray1, PyArray2};
 use pyo3::prelude::*;
+use tensor_datasets::files::WideView;
 use tensor_datasets::tasks::{self, Batches, FEW_QUERIES, RecallReport, SearchOptions, Tables, WhyExact};
 use tensor_kernels::searching::ExactReason;
 use tensor_kernels::{Hit, KernelError, Kernels, Neighbor, Run, RunInfo};
@@ -193,6 +194,13 @@ fn search_unchecked(
     let Some(values) = corpus.floats() else { return Ok(None) };
     let Some(metric) = metric.dense() else { return Ok(None) };
     if queries.count > FEW_QUERIES || !batches(queries.count, corpus.count, k).is_single() {
+        return Ok(None);
+    }
+
+    // Queries alone need their given values only if they are coarse.
+    if corpus.given.is_some()
+        || queries.given.is_some() && queries.table()?.view().wide().is_some_and(WideView::is_coarse)
+    {
         return Ok(None);
     }
 

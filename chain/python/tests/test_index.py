@@ -125,9 +125,9 @@ def test_any_threshold_agrees_with_range_search(metric, threshold, only):
     np.testing.assert_equal(got, (offsets, ids[allowed][found], scores))
 
 
-def test_a_set_of_ids_is_taken_in_its_own_order() -> None:
-    index, ids = tc.Index(1), {0, 1, 2}
-    for write, rows in (index.add, [[5], [6], [7]]), (index.upsert, [[7], [8], [9]]):
-        with pytest.warns(UserWarning, match="no order"):
-            write(rows, ids=ids)
-        assert index.get(list(ids)).tolist() == rows
+def test_a_set_of_ids_is_refused() -> None:
+    index = tc.Index(1)
+    for write in index.add, index.upsert:
+        with pytest.raises(ValueError, match="no order"):
+            write([[5], [6], [7]], ids={0, 1, 2})
+    assert len(index) == 0

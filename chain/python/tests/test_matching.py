@@ -1,7 +1,6 @@
 """Texts, duplicates, and tables as analysts hold them."""
 
 import datetime
-import warnings
 from pathlib import Path
 
 import dask.dataframe as dd
@@ -14,7 +13,6 @@ from scipy.sparse import csr_array
 
 import tensorchain as tc
 import tensorchain.dask
-from tensorchain.sklearn import NearestNeighbors
 
 FIXTURES = Path(__file__).parents[3] / "datasets/tests/fixtures"
 
@@ -91,9 +89,9 @@ def test_sparse_rows_have_the_duplicates_of_dense_ones(metric: str, threshold: f
 
 @pytest.mark.parametrize("threshold", [0.00005, 0.0001, 0.5])
 @pytest.mark.parametrize("packed", [False, True])
-def test_empty_sets_are_a_pair_but_no_duplicates(threshold: float, packed: bool) -> None:
+def test_empty_sets_are_no_pair_and_no_duplicates(threshold: float, packed: bool) -> None:
     rows = np.array([[0], [1], [0], [1]], np.uint8)
-    assert tc.pairs(rows, threshold=threshold, metric="jaccard", packed=packed).indices.tolist() == [2, 3]
+    assert tc.pairs(rows, threshold=threshold, metric="jaccard", packed=packed).indices.tolist() == [3]
     assert tc.dedupe(rows, threshold, metric="jaccard", packed=packed).removed.tolist() == [3]
 
 
@@ -124,24 +122,11 @@ def test_frames_are_matched_by_name(frame):
         tc.search(first, frame({"x": [1], "y": [2]}))
 
 
-def test_coarse_rounding_is_reported_at_the_callers_line():
-    times = pd.DataFrame({"at": [1_700_000_001, 1_700_000_002], "x": [0.1, 0.2]})
-    for call in (lambda: tc.search(times, k=1), lambda: NearestNeighbors().fit(times)):
-        with pytest.warns(UserWarning, match="merges close values") as caught:
-            call()
-        assert caught[0].filename == __file__
-    with warnings.catch_warnings():
-        warnings.simplefilter("error")
-        tc.search(np.random.default_rng(0).normal(size=(20_000, 2)), [1, 1])
-
-
 def test_inputs_without_a_meaning_are_refused():
-    with pytest.warns(UserWarning, match="no order"):
+    with pytest.raises(ValueError, match="no order"):
         tc.Index(1).add([[3], [1]], ids={30, 10})
     with pytest.warns(UserWarning, match=r"left out: day \(dates\)"):
         tc.distances(pl.DataFrame({"x": [0.5], "day": [datetime.date(2020, 1, 1)]}))
-    with pytest.warns(UserWarning, match="at most 1"):
-        tc.pairs([[1], [2]], threshold=80)
 
 
 def test_a_list_column_of_arrow_or_dask_holds_the_rows():

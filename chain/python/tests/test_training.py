@@ -6,7 +6,6 @@ import pickle
 import signal
 import subprocess
 import threading
-import warnings
 from pathlib import Path
 
 import numpy as np
@@ -133,17 +132,16 @@ def test_a_graph_reaches_its_recall_and_survives_files_and_pickles(tmp_path):
             index.train(**arguments)
 
 
-def test_the_default_metric_warns_in_an_index_for_distances():
+def test_the_default_metric_is_the_trained_one(tmp_path):
     index = tc.Index(2)
     index.add([[1, 0], [9, 1], [0, 1]])
+    assert index.search([1, 0.11], 1)[0].tolist() == [[1]]
     index.train("l2")
-    with pytest.warns(UserWarning, match="trained for 'l2', but the default metric is 'cosine'"):
-        assert index.search([1, 0.11], 1)[0].tolist() == [[1]]
-    with pytest.warns(UserWarning, match="trained for 'l2'"):
-        index.range_search([1, 0.11], 0.5)
-    with warnings.catch_warnings():
-        warnings.simplefilter("error")
-        assert index.search([1, 0.11], 1, "cosine")[0].tolist() == [[1]]
+    index.save(tmp_path / "a.index")
+    for trained in index, tc.Index.open(tmp_path / "a.index"):
+        assert trained.search([1, 0.11], 1)[0].tolist() == [[0]]
+        assert trained.range_search([1, 0.11], 0.5)[1].tolist() == [0]
+        assert trained.search([1, 0.11], 1, "cosine")[0].tolist() == [[1]]
 
 
 def test_the_names_of_a_built_index_can_be_read(tmp_path):

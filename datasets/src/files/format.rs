@@ -13,6 +13,7 @@ use super::input::signature::{self, Signature};
 use super::input::spool::Spool;
 use super::rows::elements::{Class, Element};
 use super::rows::matrix::Labels;
+use super::rows::rounding::Number;
 use super::source::{Dialect, Source};
 use super::tables::text::BadLines;
 use super::tables::{arrow_file, text};
@@ -214,12 +215,16 @@ fn decode_file(source: Source, context: &mut Context<'_>) -> Result<(&'static st
 
 /// Adds the rows of one file of arrays to those of the parts before it.
 fn append(rows: &Rows, context: &mut Context<'_>) -> Result<(), Fault> {
+    let wide = if let Rows::Wide(rows) = rows { Some(rows.view()) } else { None };
     let rows = rows
         .dense()
         .ok_or_else(|| Fault::content("a sparse matrix cannot be a part; stack the parts first"))?;
     let mut matrix = context.take_matrix(Labels::Positions);
-    for row in rows.iter() {
-        matrix.push_singles(row)?;
+    for (at, row) in rows.iter().enumerate() {
+        match wide {
+            Some(wide) => wide.row(at).iter().try_for_each(|&value| matrix.push(Number::Double(value)))?,
+            None => matrix.push_singles(row)?,
+        }
         matrix.end_row()?;
     }
     context.matrix = Some(matrix);

@@ -48,7 +48,12 @@ pub use origin::Origin;
 #[doc(hidden)]
 pub use reading::{Extent, Reading};
 pub use rows::bits::{BitLayout, BitRows};
+#[doc(hidden)]
+pub use rows::precision::{EMBEDDING_COLUMNS, HEAD_ROWS, Loss, are_embeddings, is_large};
+pub(crate) use rows::precision::{TOLERANCE, distance};
+use rows::rounding::narrowed;
 pub use rows::scaling::Scaling;
+pub use rows::wide::{WideRows, WideView};
 pub use source::Dialect;
 #[doc(hidden)]
 pub use tables::columnar::{ArrowNumbers, ArrowTable};
@@ -71,6 +76,8 @@ pub enum Rows {
     Bits(BitRows),
     /// Dense rows in their own narrow type, only if [`ReadOptions::narrow`] asked for them.
     Narrow(NarrowRows),
+    /// Dense rows with the values that f32 does not hold, only if [`Narrowing::Keep`] asked for them.
+    Wide(WideRows),
 }
 
 impl Rows {
@@ -80,6 +87,7 @@ impl Rows {
         match self {
             Self::Dense(rows) => Some(rows.view()),
             Self::Mapped(rows) => Some(rows.view()),
+            Self::Wide(rows) => rows.rounded().dense(),
             Self::Sparse(_) | Self::Bits(_) | Self::Narrow(_) => None,
         }
     }
@@ -90,6 +98,7 @@ impl Rows {
         match self {
             Self::Mapped(_) => true,
             Self::Narrow(rows) => rows.is_mapped(),
+            Self::Wide(rows) => rows.rounded().is_mapped(),
             Self::Dense(_) | Self::Sparse(_) | Self::Bits(_) => false,
         }
     }
@@ -101,6 +110,7 @@ impl Rows {
             Self::Dense(rows) => rows.view().rows(),
             Self::Mapped(rows) => rows.view().rows(),
             Self::Narrow(rows) => rows.view().rows(),
+            Self::Wide(rows) => rows.rounded().rows(),
             Self::Sparse(rows) => rows.rows(),
             Self::Bits(rows) => rows.view().rows(),
         }
@@ -113,10 +123,24 @@ impl Rows {
             Self::Dense(rows) => rows.view().dim(),
             Self::Mapped(rows) => rows.view().dim(),
             Self::Narrow(rows) => rows.view().dim(),
+            Self::Wide(rows) => rows.rounded().dim(),
             Self::Sparse(rows) => rows.dim() as usize,
             Self::Bits(rows) => rows.columns,
         }
     }
+}
+
+/// What [`load`] does with numbers that f32 does not hold, such as coordinates and times.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Narrowing {
+    /// Rounds them, and refuses the file if that [confuses close rows](WideView::loss).
+    #[default]
+    Checked,
+    /// Keeps them in [`Rows::Wide`], so that Euclidean distances are those of the given numbers. Embeddings are rounded.
+    Keep,
+    /// Rounds them in any case, which suits the cosine and the dot product.
+    Round,
 }
 
 /// Which columns of a table, or arrays of an archive, [`load`] reads. By default it finds them itself.
@@ -149,6 +173,8 @@ pub struct ReadOptions {
     /// Keep one file's array of int8, uint8, float16, bfloat16 or quantised codes as [`Rows::Narrow`], unless another
     /// option needs f32. From 16 MiB on it is memory-mapped, where the format allows that.
     pub narrow: bool,
+    /// What becomes of numbers that f32 does not hold.
+    pub narrowing: Narrowing,
 }
 
 impl ReadOptions {
@@ -183,7 +209,7 @@ pub struct Loaded {
     pub columns: Vec<String>,
     /// The column or array that the ids came from.
     pub id_column: Option<String>,
-    /// What the user should be told: columns left out, lines skipped, values merged by rounding.
+    /// What the user should be told: columns left out and lines skipped.
     pub warnings: Vec<String>,
     /// The numbers in the file of the rows that [`ReadOptions::skip_missing`] left out, ascending.
     pub skipped: Vec<usize>,
@@ -204,9 +230,9 @@ pub struct Loaded {
 /// The public call that a decoder works for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// [`load`]: rounds with a warning, and maps large files.
+    /// [`load`]: may warn, and maps large files.
     Load,
-    /// [`read`]: cannot warn, so refuses integers that f32 does not hold exactly.
+    /// [`read`]: refuses all integers that f32 does not hold exactly.
     Read,
     /// [`map`].
     Map,
@@ -282,7 +308,7 @@ fn load_by<'a>(
     }
     let rows = match options.bits {
         Some(layout) => Rows::Bits(BitRows::from_rows(rows, layout, &context).map_err(refuse)?),
-        None => rows,
+        None => narrowed(rows, &context).map_err(refuse)?,
     };
     context.warnings.extend(context.respelling.warning());
     let Context {
@@ -332,7 +358,7 @@ const NO_ROWS: &str = "the file has no rows";
 
 /// Reads a file into memory, as [`load`] does with default options.
 ///
-/// It cannot warn, so it refuses integers that f32 does not hold exactly. An array may have no rows.
+/// It refuses all integers that f32 does not hold exactly. An array may have no rows.
 ///
 /// ```
 /// use tensor_datasets::files::{read, write_npy};
@@ -362,5 +388,7 @@ pub fn map(path: &Path) -> Result<Rows, FileError> {
 
 fn decode(path: &Path, mode: Mode) -> Result<Rows, FileError> {
     let options = ReadOptions::default();
-    format::decode(path, &mut Context::new(&options, mode)).map(|(_, rows)| rows).map_err(Fault::into_error)
+    let mut context = Context::new(&options, mode);
+    let decoded = format::decode(path, &mut context);
+    decoded.and_then(|(_, rows)| narrowed(rows, &context)).map_err(Fault::into_error)
 }

@@ -184,7 +184,7 @@ fn write(file: &mut File, rows: &Rows) -> Result<(), FileError> {
         Rows::Dense(rows) => write_npy(&mut writer, rows.view())?,
         Rows::Mapped(rows) => write_npy(&mut writer, rows.view())?,
         Rows::Sparse(rows) => write_npz(&mut writer, rows)?,
-        Rows::Narrow(_) => unreachable!("data sets are made as f32"),
+        Rows::Narrow(_) | Rows::Wide(_) => unreachable!("data sets are made as f32"),
         Rows::Bits(rows) => rows.write_npy(&mut writer, &|_| true)?,
     }
     Ok(writer.flush()?)

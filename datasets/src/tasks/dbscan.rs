@@ -84,7 +84,18 @@ pub fn dbscan<F: Frontend>(
         density = density.of_distinct(&distinct, &copies);
     }
     let table = task.subset(Selection::new(rows, &distinct))?;
-    let groups = find_groups(&mut task, kernels, table.view(), &options.of_pairs(), &density)?;
+    let pairs = options.of_pairs();
+    // With negative weights, the groups on both sides of a margin do not bound the true ones.
+    let must_list_pairs = pairs.needs_given_values(rows, None)
+        && weights.unwrap_or_default().iter().any(|&weight| weight < 0.0);
+    let found = match must_list_pairs {
+        true => None,
+        false => dense_groups(&mut task, kernels, table.view(), (&pairs, Method::ByOptions), &density)?,
+    };
+    let groups = match found {
+        Some(groups) => groups,
+        None => groups_of_pairs(&mut task, kernels, table.view(), &pairs, &density)?,
+    };
 
     let mut labels = vec![None; rows.rows()];
     let mut is_core = vec![false; rows.rows()];
@@ -112,7 +123,10 @@ fn set_copies_aside<F: Frontend>(
     distinct: &mut Vec<u32>,
     options: &DbscanOptions,
 ) -> Result<Vec<(u32, u32)>, F::Error> {
-    let skips_pairs = rows.dense().is_some() && options.metric.dense().is_some() && options.recall.is_none();
+    let skips_pairs = rows.dense().is_some()
+        && options.metric.dense().is_some()
+        && options.recall.is_none()
+        && !options.of_pairs().needs_given_values(rows, None);
     if skips_pairs || !options.pairs_equal_rows() {
         return Ok(Vec::new());
     }
@@ -127,17 +141,13 @@ fn set_copies_aside<F: Frontend>(
     Ok(copies)
 }
 
-fn find_groups<F: Frontend>(
+fn groups_of_pairs<F: Frontend>(
     task: &mut Task<'_, F>,
     kernels: &Kernels,
     rows: RowsView<'_>,
     options: &PairOptions,
     density: &Density,
 ) -> Result<RowGroups, F::Error> {
-    if let Some(groups) = dense_groups(task, kernels, rows, (options, Method::ByOptions), density)? {
-        return Ok(groups);
-    }
-
     let block = BlockRows { first: Selection::all(rows), second: None };
     grouping(kernels, rows.rows(), density)?.run(|grouping, share| {
         pairs_in_block(task, &kernels.part(share), block, options, Method::ByOptions, &mut |pairs| {

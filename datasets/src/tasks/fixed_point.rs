@@ -34,7 +34,7 @@ pub fn coarse_column(rows: RowsView<'_>, names: &[String]) -> Option<String> {
                     .zip(all.row(row))
                     .for_each(|((low, high), &value)| widen(low, high, value));
             }
-            RowsView::Narrow(_) | RowsView::Sparse(_) | RowsView::Bits(_) => {
+            RowsView::Narrow(_) | RowsView::Wide(_) | RowsView::Sparse(_) | RowsView::Bits(_) => {
                 rows.entries(row).for_each(|(at, value)| widen(&mut low[at], &mut high[at], value))
             }
         }

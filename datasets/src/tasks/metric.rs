@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use tensor_kernels::{BitMetric, Metric, Similarity, SparseMetric};
 
+use crate::files::{EMBEDDING_COLUMNS, Narrowing};
+
 /// How two rows are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -25,6 +27,15 @@ impl RowMetric {
             Self::Vectors(SparseMetric::Dot) => Some(Metric::Dot),
             Self::Vectors(SparseMetric::L2) => Some(Metric::L2),
             _ => None,
+        }
+    }
+
+    /// How a file is read for this metric. Only distances depend on the digits that f32 lacks.
+    #[must_use]
+    pub const fn narrowing(self) -> Narrowing {
+        match self {
+            Self::Vectors(SparseMetric::L2) => Narrowing::Keep,
+            _ => Narrowing::Round,
         }
     }
 
@@ -55,6 +66,15 @@ impl RowMetric {
             ascending.reverse()
         }
     }
+}
+
+/// Why rows are not dropped by the cosine unless the user has chosen it, if they come from so many named numeric columns.
+#[must_use]
+pub fn why_metric_is_needed(named_columns: usize) -> Option<&'static str> {
+    (1..EMBEDDING_COLUMNS).contains(&named_columns).then_some(
+        "a table of a few numeric columns has no default metric, because the cosine takes rows in the same \
+         proportions for equal",
+    )
 }
 
 impl From<SparseMetric> for RowMetric {

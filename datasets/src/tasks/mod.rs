@@ -20,6 +20,7 @@
 pub mod corpus;
 mod dbscan;
 mod device;
+mod distances;
 mod duplicates;
 mod fixed_point;
 mod frontend;
@@ -37,6 +38,8 @@ mod testing;
 
 pub use dbscan::{DbscanOptions, DensityClusters, dbscan};
 pub use device::Device;
+#[doc(hidden)]
+pub use distances::given_distances;
 pub use duplicates::{
     DuplicateOptions, Duplicates, FoundDuplicates, Limits, duplicates, duplicates_in_store,
     duplicates_within, least_working_memory,
@@ -44,10 +47,14 @@ pub use duplicates::{
 pub use fixed_point::coarse_column;
 pub use frontend::{Frontend, SearchStages};
 pub use groups::{Linkage, groups};
-pub use kmeans::{Clustering, kmeans};
+pub use kmeans::{Clustering, GivenClustering, kmeans, kmeans_as_given};
 pub use metric::RowMetric;
+#[doc(hidden)]
+pub use metric::why_metric_is_needed;
 pub use pairs::{Links, PairOptions, pairs};
 pub use recall::{RecallReport, WhyExact};
 pub use rows::{Block, RowsView, Tables, UnmatchedKeys, blocks, select_sparse};
+#[doc(hidden)]
+pub use search::GivenIndex;
 pub use search::{Batches, FEW_QUERIES, SearchOptions, search};
 pub use task::{Outcome, with_memory_budget};

@@ -19,6 +19,8 @@ pub enum WhyExact {
     SetMetric,
     SparseRows,
     UnlimitedNeighbors,
+    /// The approximate kernels see only rounded values.
+    GivenValues,
     /// The exact join refuses such tables.
     DifferentColumns,
 }
@@ -44,6 +46,7 @@ impl fmt::Display for WhyExact {
             Self::SetMetric => f.write_str("the metric is neither cosine nor l2"),
             Self::SparseRows => f.write_str("the rows are sparse or texts"),
             Self::UnlimitedNeighbors => f.write_str("the search has no k"),
+            Self::GivenValues => f.write_str("the distances need more digits than float32 has"),
             Self::DifferentColumns => f.write_str("the tables differ in their columns"),
         }
     }

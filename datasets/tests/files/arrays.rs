@@ -9,7 +9,7 @@ use tensor_datasets::files::{self, FileError, Rows, write_npy, write_npz};
 use tensor_kernels::{DenseView, KernelError, SparseBatch};
 use tensor_tests::allocation::peak_bytes;
 
-use crate::{DENSE, Folder, dense_rows, fixture, options, refusal};
+use crate::{DENSE, Folder, dense_rows, fixture, refusal};
 
 /// The matrix of the sparse fixtures.
 fn sparse() -> SparseBatch<'static> {
@@ -56,12 +56,11 @@ fn refuses_what_it_would_misread_and_says_why() {
     let error = |name: &str| files::read(&fixture(name)).unwrap_err();
     assert_matches!(error("bsr.npz"), FileError::NotCsr { got } if got == "bsr");
     assert!(refusal(&fixture("csc_nan.npz")).contains("row 1, column 2: NaN"));
-    // Without a way to warn, an integer that would be rounded is refused.
+    // An integer that would be rounded is refused.
     let odd = [1_i32, 1, (1 << 24) + 1].map(i32::to_le_bytes).concat();
     let folder = Folder::new();
     let path = folder.write("x.ibin", &odd);
     assert_matches!(files::read(&path), Err(FileError::Value { position: 0, .. }));
-    assert_eq!(dense_rows(&files::load(&path, &options("")).unwrap().rows), [[16_777_216.0]]);
     assert_matches!(error("make.py"), FileError::UnknownFormat { got } if got == "py");
     assert_matches!(error("absent.npy"), FileError::Io(_));
 }

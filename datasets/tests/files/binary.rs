@@ -120,16 +120,6 @@ fn a_refusal_names_the_place_and_the_cause() {
     }
 }
 
-#[test]
-fn only_rounding_that_merges_coarsely_is_reported() {
-    // Column 0 is ordinary data in which two values share an f32 by chance; column 1 holds Unix times.
-    let values = [0.1, 1_700_000_001.0, 0.1 + 1e-12, 1_700_000_040.0, 0.9, 1_700_009_000.0];
-    let bytes = npy("'<f8'", "False", "(3, 2)", &values.map(f64::to_le_bytes).concat());
-    let warnings = load(&Folder::new().write("x.npy", &bytes), &options("")).unwrap().warnings;
-    let [warning] = &*warnings else { panic!("{warnings:?}") };
-    assert!(warning.starts_with("column 1: ") && warning.contains("largest error 40)"), "{warning}");
-}
-
 /// A file of zeros that takes no room on disk.
 fn hollow(folder: &Folder, descr: &str, shape: &str, bytes: u64) -> PathBuf {
     let path = folder.write("x.npy", &npy(descr, "False", shape, &[]));

@@ -7,6 +7,7 @@ mod binary;
 mod bits;
 mod corpus;
 mod folders;
+mod numbers;
 #[cfg(feature = "parquet")]
 mod parquet;
 mod part_order;

@@ -41,10 +41,11 @@ fn reads_every_codec_and_numeric_type() {
     assert_eq!(dense_rows(&half.rows), DENSE);
     assert_eq!((&*half.element_type, half.source.as_deref()), ("float16", Some("column `vector`")));
     assert!(half.warnings[0].contains("input_ids"));
-    let numbers = loaded("numbers", "");
+    let mut keeping = options("");
+    keeping.narrowing = files::Narrowing::Keep;
+    let numbers = load(&fixture("numbers"), &keeping).unwrap();
     assert_eq!(dense_rows(&numbers.rows), [[1.0, 2_147_483_648.0, -1.25, 1.7e9], [0.0, 1.0, 300.5, 1.7e9]]);
-    let [warning] = &*numbers.warnings else { panic!("{:?}", numbers.warnings) };
-    assert!(warning.contains("`time`") && warning.contains("largest error 2)"), "{warning}");
+    assert!(refusal(&fixture("numbers")).contains("`time`: float32 would change its values by up to 2,"));
 }
 
 #[test]

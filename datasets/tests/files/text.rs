@@ -190,10 +190,6 @@ fn a_guess_comes_with_a_warning() {
         ("a;b\n1,234;5,678\n", "\"1,234\" is read as 1.234"),
         ("n,a\n1,9\n2,9\n3,9\n4,9\n5,9\n", "`n` counts the rows"),
         ("name,a\nx,1\ny,2\nTotal,4\n", "line 4 looks like a total"),
-        (
-            "t,a\n9007199254740993,1\n9007199254740992,2\n",
-            "`t`: rounding to f32 merges close values (largest error 1)",
-        ),
     ] {
         let warnings = read("csv", text, "").unwrap().warnings;
         assert!(warnings.iter().any(|warning| warning.contains(part)), "{text:?}: {warnings:?}");

@@ -12,7 +12,7 @@ from . import _native
 from ._bits import as_bits
 from ._cells import Column
 from ._engine import reporting_to
-from ._frames import components, read_once
+from ._frames import column_names, components, read_once
 from ._inputs import Matrix, Rows, as_rows, threshold_text, warn_if_packed
 from ._mapped import is_mapped
 from ._progress import Report, part
@@ -33,6 +33,8 @@ class Compared(NamedTuple):
     has_shingles: bool
     share: float
     """The part of the call's progress that the reading took."""
+    named_columns: int = 0
+    """The number of components, if each is a named column of a table."""
 
     def options(self, threshold: float, target: object) -> dict[str, Any]:
         """For the native module, without the options that say which rows are kept."""
@@ -80,10 +82,11 @@ class Reading(NamedTuple):
         if self.packed or self.metric == "hamming":
             rows, _ = as_bits("data", data, self.metric, self.packed)
         else:
-            rows = as_rows("data", data, narrow=True)
+            rows = as_rows("data", data, narrow=True, wide=self.metric == "l2")
             warn_if_packed("data", data, self.metric)
             rows = rows.to_sparse() if self.metric == "jaccard" else rows
-        return Compared(rows, self.metric, None, [], False, 0.0)
+        named_columns = rows.dim if len(column_names(data)) == rows.dim else 0
+        return Compared(rows, self.metric, None, [], False, 0.0, named_columns)
 
     def _of_texts(self, data: Column, pool: _native.Engine, report: Report | None) -> Compared:
         if self.packed:

@@ -27,6 +27,7 @@ from ._inputs import (
     as_rows,
     check_metric,
     choice,
+    for_storage,
     integer,
     scipy_sparse,
     threshold_text,
@@ -36,14 +37,6 @@ from ._mapped_index import open_mapped
 from ._progress import Progress, reporting
 from ._search import ApproximateNeighbors, Lists, Neighbors, padded
 
-
-class _Default(str):
-    """An argument that the caller has not given."""
-
-    __slots__ = ()
-
-
-_COSINE: str = _Default("cosine")
 _DTYPES = ("float32", "float16", "int8", "uint8")
 
 
@@ -306,7 +299,7 @@ class Index:
         self,
         queries: Matrix,
         k: int = 10,
-        metric: str = "cosine",
+        metric: str | None = None,
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
@@ -322,7 +315,7 @@ class Index:
         self,
         queries: Matrix,
         k: int = 10,
-        metric: str = "cosine",
+        metric: str | None = None,
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
@@ -337,7 +330,7 @@ class Index:
         self,
         queries: Matrix,
         k: int = 10,
-        metric: str = _COSINE,
+        metric: str | None = None,
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
@@ -347,7 +340,7 @@ class Index:
         device: str = "auto",
         progress: Progress = False,
     ) -> Neighbors:
-        """As `tensorchain.search`, with ties by the lower id.
+        """As `tensorchain.search`, with ties by the lower id. The `metric` is by default that of `train`, or ``cosine``.
 
         `only` restricts the search to these ids before ranking, so it finds `k` rows whenever that many are allowed.
         `exclude` leaves ids out in the same way. For many searches with the same ids, an `IdFilter` is faster.
@@ -358,7 +351,8 @@ class Index:
         index = self._index
         k = integer("k", k, 1)
         metric = self._metric(metric)
-        rows = queries if type(queries) is np.ndarray and index.takes(queries) else self._rows("queries", queries)
+        is_ready = type(queries) is np.ndarray and index.takes(queries)
+        rows = queries if is_ready else self._rows("queries", queries, wide=metric == "l2")
         if recall is None:
             self._check_exact(metric)
         elif type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
@@ -380,7 +374,7 @@ class Index:
         self,
         queries: Matrix,
         threshold: float,
-        metric: str = _COSINE,
+        metric: str | None = None,
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
@@ -389,10 +383,10 @@ class Index:
         device: str = "auto",
         progress: Progress = False,
     ) -> Lists:
-        """As `tensorchain.range_search`."""
+        """As `tensorchain.range_search`. The other arguments are those of `search`."""
         metric = self._metric(metric)
         wanted = (metric, threshold_text(threshold, metric))
-        rows = self._rows("queries", queries)
+        rows = self._rows("queries", queries, wide=metric == "l2")
         self._check_exact(metric)
         ids = among(only, exclude, filter)
         with reporting(progress, "range_search") as report:
@@ -446,14 +440,15 @@ class Index:
         except ValueError as error:
             warn(f"`save` will not keep the names of the columns: {error}")
 
-    def _rows(self, name: str, data: Matrix, *, narrow: bool = False) -> Rows:
+    def _rows(self, name: str, data: Matrix, *, narrow: bool = False, wide: bool = False) -> Rows:
+        """With `wide`, it refuses numbers for which float32 is too coarse."""
         if self.packed:
             return self._packed_rows(name, data)
         data = components(name, data, self._columns)
         if self.sparse:
-            rows = as_rows(name, data, vector=True).to_sparse()
+            rows = for_storage(as_rows(name, data, vector=True, wide=wide), column_names(data)).to_sparse()
         else:
-            rows = as_dense(name, data, narrow=narrow, vector=True)
+            rows = for_storage(as_dense(name, data, narrow=narrow, vector=True, wide=wide), column_names(data))
         if rows.dim != self.dim:
             raise ValueError(f"{name}: got {rows.dim} columns, expected {self.dim} as in the index")
         return rows
@@ -466,7 +461,10 @@ class Index:
             raise ValueError(f"{name}: got a width of {rows.dim} bytes, expected {self.dim} as in the index{hint}")
         return rows
 
-    def _metric(self, metric: str) -> str:
+    def _metric(self, metric: str | None) -> str:
+        if metric is None:
+            training = self._index.training()
+            metric = "cosine" if training is None else training[0]
         return check_any_metric(metric, packed=True) if self._index.packed else check_metric(metric)
 
     def _stored(self, ids: NDArray[np.uint64]) -> Rows:
@@ -479,7 +477,7 @@ class Index:
 
     def _add(self, data: Matrix, ids: NDArray[np.uint64] | None, replace: bool) -> NDArray[np.int64]:
         data = components("rows", data, self._columns)
-        rows = self._rows("rows", data, narrow=self._index.dtype != "float32")
+        rows = self._rows("rows", data, narrow=self._index.dtype != "float32", wide=True)
         if ids is not None and len(ids) != rows.rows:
             raise ValueError(f"ids: got {len(ids)}, expected {rows.rows}, one for each row")
         added = self._index.add(rows, ids, replace).view(np.int64)
@@ -498,8 +496,6 @@ class Index:
     def _check_exact(self, metric: str) -> None:
         if metric == "jaccard" and not (self.sparse or self.packed):
             raise ValueError("metric: got 'jaccard', which needs an index created with sparse=True or packed=True")
-        if metric is _COSINE and (training := self._index.training()) and training[0] != _COSINE:
-            warn(f"this index was trained for {training[0]!r}, but the default metric is 'cosine'; pass metric=")
 
 
 def _dtype_name(dtype: DTypeLike | None, *, sparse: bool, packed: bool) -> str:
@@ -515,5 +511,5 @@ def _dtype_name(dtype: DTypeLike | None, *, sparse: bool, packed: bool) -> str:
 
 def _ordered(ids: Ids) -> NDArray[np.uint64]:
     if isinstance(ids, (set, frozenset)) and len(ids) > 1:
-        warn("ids: got a set, which has no order, so any row may get any of them; pass a list with the id of each row")
+        raise ValueError("ids: got a set, which has no order; pass a list with the id of each row")
     return as_ids("ids", ids)

@@ -8,6 +8,7 @@ import math
 import numbers
 import operator
 import sys
+from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, NamedTuple, TypeAlias
 
@@ -34,6 +35,8 @@ INT8_MODES = ("symmetric", "minmax")
 _FLOAT32 = np.dtype(np.float32)
 _NARROW = (np.dtype(np.float16), np.dtype(np.int8), np.dtype(np.uint8))
 _DEQUANTIZED_BLOCK_VALUES = 2**16
+_SCORE_RANGES = {"cosine": (-1, 1), "jaccard": (0, 1)}
+_SUMMING_NOISE = 1e-12
 
 
 class Int8Rows(NamedTuple):
@@ -87,6 +90,8 @@ class Rows(NamedTuple):
     """Whether each uint8 is eight bits."""
     scales: Scales | None = None
     """Set if the values are quantised codes."""
+    given: NDArray[np.float64] | None = None
+    """The values before they were rounded to float32, if distances may depend on them."""
 
     @property
     def is_sparse(self) -> bool:
@@ -101,7 +106,9 @@ class Rows(NamedTuple):
         indptr = np.zeros(self.rows + 1, np.uintp)
         indptr[1:] = stored.sum(axis=1).cumsum()
         indices = np.broadcast_to(np.arange(self.dim, dtype=np.uint32), stored.shape)[stored]
-        return self._replace(values=(indptr, indices, dense[stored].astype(np.float32, copy=False)), scales=None)
+        return self._replace(
+            values=(indptr, indices, dense[stored].astype(np.float32, copy=False)), scales=None, given=None
+        )
 
 
 def integer(name: str, value: Any, least: int, most: int = MAX_SIZE) -> int:
@@ -138,12 +145,16 @@ def check_metric(metric: str, allowed: tuple[str, ...] = METRICS) -> str:
 
 
 def threshold_text(threshold: Any, metric: str) -> str:
-    """Warns of a threshold that no pair can meet, such as a cosine of 80 that was meant as a percentage."""
+    """Refuses a threshold outside the range of the metric, such as a cosine of 80 that was meant as a percentage."""
     text = decimal_text("threshold", threshold)
-    if metric in ("cosine", "jaccard") and threshold > 1:
-        warn(f"threshold: got {text}, but a score of the metric {metric!r} is at most 1, so nothing is found")
     if metric in DISTANCES and threshold < 0:
-        warn(f"threshold: got {text}, but a distance is at least 0, so nothing is found")
+        raise ValueError(f"threshold: got {text}, but a distance is at least 0")
+    least, most = _SCORE_RANGES.get(metric, (-math.inf, math.inf))
+    # A sweep such as numpy.arange(0.5, 1.01, 0.05) ends just above 1.
+    if most < threshold < most + _SUMMING_NOISE:
+        return str(most)
+    if not least <= threshold <= most:
+        raise ValueError(f"threshold: got {text}, but a score of the metric {metric!r} lies between {least} and {most}")
     return text
 
 
@@ -191,24 +202,35 @@ def codes_and_scales(quantized: Int8Rows) -> tuple[NDArray[np.int8], Scales]:
     return codes, Scales(scales, offsets, symmetric)
 
 
-def as_rows(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> Rows:
+def as_rows(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False, wide: bool = False) -> Rows:
     """Dense or sparse rows, as given.
 
-    `narrow` keeps float16, int8, uint8 and quantised codes, and `vector` takes a 1-D input as one row.
+    `narrow` keeps float16, int8, uint8 and quantised codes, and `vector` takes a 1-D input as one row. `wide` keeps the
+    digits that float32 lacks, on which Euclidean distances may depend.
     """
     if is_sparse(data):
-        return _sparse_rows(name, data, vector)
+        return _sparse_rows(name, data, vector, wide)
     if narrow and isinstance(data, Int8Rows):
         codes, scales = codes_and_scales(data)
         _check_shape(name, codes.shape)
         return Rows(name, len(codes), codes.shape[1], codes, scales=scales)
 
-    array = as_array(name, data, narrow=narrow, vector=vector)
-    return Rows(name, len(array), array.shape[1], array)
+    numbers = as_numbers(name, data, vector=vector)
+    array = _rounded(name, numbers, narrow)
+    given = _given_values(name, numbers, array) if wide else None
+    return Rows(name, len(array), array.shape[1], array, given=given)
 
 
-def as_dense(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> Rows:
-    rows = as_rows(name, data, narrow=narrow, vector=vector)
+def for_storage(rows: Rows, names: Sequence[str] = ()) -> Rows:
+    """Wide rows without their given values. Refuses those for which the rounded ones cannot stand."""
+    if rows.given is None:
+        return rows
+    _refuse_loss(rows.name, _native.rounding_loss(rows), names if len(names) == rows.dim else ())
+    return rows._replace(given=None)
+
+
+def as_dense(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False, wide: bool = False) -> Rows:
+    rows = as_rows(name, data, narrow=narrow, vector=vector, wide=wide)
     if rows.is_sparse:
         raise TypeError(f"{name}: got a sparse matrix, expected dense rows; convert it with .toarray()")
     return rows
@@ -241,16 +263,17 @@ def comparable(
 ) -> tuple[Rows, Rows]:
     """Two named arguments, or one twice, in one layout: sparse if either is, or if the metric needs it."""
     first, second = read_sides(first, second)
-    left = as_rows(*first, narrow=True)
+    wide = metric == "l2"
+    left = as_rows(*first, narrow=True, wide=wide)
     warn_if_packed(*first, metric)
     if second is None:
         left = left.to_sparse() if metric == "jaccard" else left
         return left, left
-    right = as_rows(*second, narrow=True, vector=vector)
+    right = as_rows(*second, narrow=True, vector=vector, wide=wide)
     if left.dim != right.dim:
         raise ValueError(f"{right.name}: got {right.dim} columns, expected {left.dim} as in {left.name}")
     if metric == "jaccard" or left.is_sparse or right.is_sparse:
-        return left.to_sparse(), right.to_sparse()
+        return for_storage(left).to_sparse(), for_storage(right).to_sparse()
     return left, right
 
 
@@ -269,38 +292,47 @@ def as_numbers(name: str, data: Matrix, *, vector: bool = False) -> NDArray[Any]
 
 def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> NDArray[Any]:
     """An aligned, C-ordered float32 matrix. An input that is one already is not copied."""
-    array = as_numbers(name, data, vector=vector)
+    return _rounded(name, as_numbers(name, data, vector=vector), narrow)
+
+
+def _rounded(name: str, array: NDArray[Any], narrow: bool) -> NDArray[Any]:
     if array.dtype == _FLOAT32 or (narrow and array.dtype in _NARROW):
         flags = array.flags
         return array if flags.c_contiguous and flags.aligned else array.copy(order="C")
     try:
         with np.errstate(over="raise", under="ignore"):
-            rounded = array.astype(np.float32, order="C")
+            return array.astype(np.float32, order="C")
     except FloatingPointError:
         row, column = np.argwhere(np.abs(array) > np.finfo(np.float32).max)[0]
         raise _out_of_range(name, row, column, array[row, column]) from None
-    if array.dtype.itemsize >= 4 and len(array) > 1:
-        _warn_of_rounding(name, data, array, rounded)
-    return rounded
 
 
-def _warn_of_rounding(name: str, data: Matrix, array: NDArray[Any], rounded: NDArray[np.float32]) -> None:
-    """Names the first column whose rounding is coarse and makes different values equal, as the file readers do."""
-    with np.errstate(all="ignore"):
-        # Only a column far from 0 can be coarse, and a few rows show that without a pass over all.
-        sample = rounded[:: len(rounded) // 64 + 1]
-        low, high = sample.min(axis=0), sample.max(axis=0)
-        size = np.maximum(-low, high)
-        for column in np.flatnonzero((size > 15 * (high - low)) | (size >= 2**24)).tolist():
-            given, stored = array[:, column], rounded[:, column]
-            error, spread = np.abs(given - stored.astype(np.float64)).max(), float(given.max()) - float(given.min())
-            if spread > 0 and error >= min(1, spread / 2**20) and len(np.unique(stored)) < len(np.unique(given)):
-                names = column_names(data)
-                warn(
-                    f"{name}: column {repr(names[column]) if len(names) == array.shape[1] else column}: rounding to "
-                    f"float32 merges close values (largest error {error:.2g}); subtract an offset from the column"
+def _given_values(name: str, array: NDArray[Any], rounded: NDArray[Any]) -> NDArray[np.float64] | None:
+    """The matrix as float64, unless float32 holds it or it is one of embeddings."""
+    if array.dtype.itemsize < 4 or array.dtype == _FLOAT32 or not len(array):
+        return None
+    if array.dtype.kind != "f" or array.shape[1] >= _native.EMBEDDING_COLUMNS:
+        largest = float(max(rounded.max(), -rounded.min()))
+        head = np.require(array[: _native.HEAD_ROWS], np.float64, ["C", "A"])
+        if (array.dtype.kind != "f" and largest < 2**24) or _native.are_embeddings(head, largest):
+            return None
+
+    given: NDArray[np.float64] = np.require(array, np.float64, ["C", "A"])
+    if array.dtype.kind != "f" and largest >= 2**53:
+        with np.errstate(invalid="ignore"):
+            for row, column in np.argwhere(given.astype(array.dtype) != array)[:1]:
+                raise ValueError(
+                    f"{name}: row {row}, column {column}: {array[row, column]} has more digits than float64 holds; "
+                    "subtract an offset from the column, or leave it out"
                 )
-                return
+    return given
+
+
+def _refuse_loss(name: str, loss: tuple[int, str] | None, names: Sequence[str] = ()) -> None:
+    if loss is not None:
+        column, reason = loss
+        label = repr(names[column]) if names else column
+        raise ValueError(f"{name}: column {label}: {reason}; .astype('float32') accepts the rounding")
 
 
 def unmasked(name: str, data: Any) -> NDArray[Any]:
@@ -402,7 +434,7 @@ def _from_other_dtype(name: str, array: NDArray[Any]) -> NDArray[np.float32]:
     return array.astype(np.float32)
 
 
-def _sparse_rows(name: str, matrix: Any, vector: bool) -> Rows:
+def _sparse_rows(name: str, matrix: Any, vector: bool, wide: bool) -> Rows:
     if matrix.dtype.kind not in "fiub":
         raise TypeError(f"{name}: got dtype {matrix.dtype}, expected real numbers")
     if matrix.ndim == 1 and vector:
@@ -418,4 +450,6 @@ def _sparse_rows(name: str, matrix: Any, vector: bool) -> Rows:
         raise _out_of_range(name, np.searchsorted(csr.indptr, at, "right") - 1, csr.indices[at], data[at]) from None
     # The structure is always copied: the kernels rely on it once it is checked, whatever other threads do.
     arrays = csr.indptr.astype(np.uintp), csr.indices[: csr.nnz].astype(np.uint32), values
+    if wide and data.dtype != _FLOAT32:
+        _refuse_loss(name, _native.rounding_loss_of_entries(arrays[1], np.require(data, np.float64, ["C", "A"])))
     return Rows(name, csr.shape[0], csr.shape[1], arrays)

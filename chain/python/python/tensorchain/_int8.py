@@ -7,7 +7,8 @@ from numpy.typing import NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import INT8_MODES, Int8Rows, Matrix, as_dense, choice, codes_and_scales
+from ._frames import column_names, components
+from ._inputs import INT8_MODES, Int8Rows, Matrix, as_dense, choice, codes_and_scales, for_storage
 
 
 def quantize_int8(X: Matrix, mode: str = "symmetric", *, threads: int | None = None, device: str = "auto") -> Int8Rows:
@@ -21,7 +22,8 @@ def quantize_int8(X: Matrix, mode: str = "symmetric", *, threads: int | None = N
     >>> quantized.codes.tolist(), quantized.scales.tolist()
     ([[127, -50, 1]], [2.0])
     """
-    rows = as_dense("X", X)
+    X = components("X", X)
+    rows = for_storage(as_dense("X", X, wide=True), column_names(X))
     symmetric = choice("mode", mode, INT8_MODES) == "symmetric"
     codes = np.empty((rows.rows, rows.dim), np.int8)
     scales, offsets = _native.quantize_int8(engine(threads, device), rows, symmetric, codes.reshape(-1))

@@ -35,8 +35,11 @@ NO_DIRECTIONS = "X: got only rows of zeros, expected rows with a direction for t
 class KMeansResult(NamedTuple):
     """The best run of `kmeans`."""
 
-    centers: NDArray[np.float32]
-    """One row for each cluster. Unless `init` gave them, there are fewer than k if fewer rows are distinct."""
+    centers: NDArray[np.floating[Any]]
+    """One row for each cluster. Unless `init` gave them, there are fewer than k if fewer rows are distinct.
+
+    They are float32, or float64 for rows that need it, such as coordinates and times.
+    """
     labels: NDArray[np.int64]
     """The exact nearest centre of each row, ties to the lowest. With ``exact_labels=False``, a near one.
 
@@ -95,12 +98,13 @@ def kmeans(
     """
     X, init = read_each(X=X, init=init)
     X = components("X", X)
-    rows = as_rows("X", X, narrow=True)
+    metric = check_metric(metric, METRICS)
+    rows = as_rows("X", X, narrow=True, wide=metric == "l2")
     k = check_k(k, rows.rows)
     centers = given_centers(init, X, (k, rows.dim))
     options = {
         "k": k,
-        "metric": check_metric(metric, METRICS),
+        "metric": metric,
         "is_local": choice("method", method, METHODS) == "local",
         "init": choice("init", init, ("k-means++", "random", "sampled")) if centers is None else "",
         "centers": centers,
@@ -143,7 +147,7 @@ def given_centers(init: str | Matrix, X: Matrix, shape: tuple[int, int]) -> Rows
     """The centres in `init` with the columns of `X`, unless it names a way to choose them."""
     if isinstance(init, str):
         return None
-    centers = as_dense("init", components("init", init, column_names(X)))
+    centers = as_dense("init", components("init", init, column_names(X)), wide=True)
     if (centers.rows, centers.dim) != shape:
         raise ValueError(f"init: got shape {(centers.rows, centers.dim)}, expected {shape}")
     return centers

@@ -125,8 +125,6 @@ def match(
         texts_share = share_of_texts(shingles)
         reader = reporting_to(pool, part(report, 0.0, texts_share))
         sides = text_rows(reader, aligned(lists), terms, shingles, fold_accents, weights, split_numbers)
-        if Decimal(limit) > 1:
-            return Matches(np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0), [], [])
         keys = []
         if block is not None:
             right_block = in_order_of(column_names(block), right_block)
@@ -173,7 +171,8 @@ def dedupe(
     Args:
         data: Texts as for `match`, or rows as for `search`. For paths, see `dedupe_files`.
         threshold: The least score of duplicates, or their largest distance.
-        metric: As for `search`. By default ``cosine``, or ``jaccard`` for sets and shingles.
+        metric: As for `search`. By default ``cosine``, or ``jaccard`` for sets and shingles. A table of fewer than 64
+            numeric columns has no default.
         packed: As for `search`.
         chains: Keeps one row of each chain of neighbours, however far apart its ends are.
         nearest: Makes `kept` and `score` those of the nearest row that stays, instead of the first within `threshold`.
@@ -189,6 +188,7 @@ def dedupe(
     >>> found.keep.tolist(), found.removed.tolist(), found.kept.tolist()
     ([True, True, False], [2], [0])
     """
+    has_metric = metric is not None
     metric = check_any_metric(default_metric(terms, shingles) if metric is None else metric, packed)
     target = recall_target(recall, seed)
     pool = engine(threads, device)
@@ -200,6 +200,8 @@ def dedupe(
         reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers)
         compared = reading.compared(data, pool, advance)
         rows, texts = compared.rows, compared.texts
+        if not has_metric and (reason := _native.why_metric_is_needed(compared.named_columns)):
+            raise ValueError(f"data: {reason}; pass metric='l2' with the largest distance, or metric='cosine'")
         options = compared.options(threshold, target) | {"chains": bool(chains), "nearest": bool(nearest)}
         if texts is not None and metric in ("cosine", "jaccard", "dot") and threshold <= 0:
             warn(f"threshold: got {options['threshold']}, which any two texts meet, so nearly all of them are dropped")

@@ -35,7 +35,7 @@ def pairs(
     """Every pair of rows whose score is at least `threshold`, or whose distance is at most that. Needs SciPy.
 
     The threshold is the decimal number that it prints as, and the comparison is exact. The other arguments are those
-    of `search`. Two rows of zeros have a cosine of 0 and a Jaccard index of 1.
+    of `search`. Two rows of zeros have a cosine of 0, and by Jaccard they are no pair at a threshold above 0.
 
     With `recall`, such as 0.99, many dense rows are joined faster, and some pairs may be missed. No pair is false, and
     scores are exact. The result then has the attributes `recall`, `exact` and `exact_reason`. Its `recall` is an

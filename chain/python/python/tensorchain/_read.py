@@ -51,7 +51,8 @@ def read(
         skip_bad_lines: Leave out the lines of JSON Lines that are not valid rows, with a warning.
 
     Returns:
-        A float32 array, a SciPy CSR array if the file is sparse, or a list of texts. With `id_column`,
+        An array, a SciPy CSR array if the file is sparse, or a list of texts. Numbers are float32, or float64 if that
+        is too coarse for them, as for coordinates and times. With `id_column`,
         ``(rows, ids)``, where the ids are a list of strings. `skip_missing` appends the rows' numbers in the file:
         ``(rows, numbers)`` or ``(rows, ids, numbers)``. Columns and rows that were left out are reported as warnings,
         except for columns of integers or text that are named like an id, such as ``id`` or ``row``.

@@ -89,7 +89,8 @@ def search(
     """The `k` nearest rows of `corpus` for each query. They are exact unless you pass `recall`.
 
     Args:
-        corpus: Dense or sparse rows. Values are rounded to float32, and results are exact for the rounded values.
+        corpus: Dense or sparse rows. Values are rounded to float32, except where that would change an ``l2`` distance
+            noticeably, as for coordinates and times.
         queries: Rows with as many columns, or a single vector. The columns of two tables are matched by name.
             Without queries, each row of `corpus` gets its nearest other rows.
         k: Neighbours for each query.

@@ -4,7 +4,7 @@ use pyo3::exceptions::{PyMemoryError, PyOSError};
 use pyo3::prelude::*;
 use tensor_datasets::files::{Dialect, Extent, Loaded, ReadOptions, load_with};
 use tensor_datasets::tasks::corpus::{CorpusError, Duplicate, NumberedCorpus};
-use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, PairOptions, RowsView};
+use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, PairOptions, RowMetric, RowsView};
 use tensor_kernels::{Control, Kernels};
 use tensor_tools::resources::{JOINING_SHARE, READING_SHARE, Shortage, VectorPlan};
 
@@ -93,6 +93,7 @@ impl Vectors {
         options.column = Some(self.column.clone());
         options.id_column.clone_from(&request.id_column);
         options.narrow = true;
+        options.narrowing = self.metric.parse::<RowMetric>().map_err(Error::value)?.narrowing();
         options.dialect = dialect.clone();
         options.dialect.more_paths = request.paths[1..].to_vec();
 

@@ -9,7 +9,7 @@ use tensor_kernels::{Codebook, KMeansFitOptions, KMeansInit, KMeansRows, LocalKM
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::rows::{PyRows, Rows};
+use crate::rows::{PyRows, Rows, Table};
 
 pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(kmeans, module)?)?;
@@ -65,9 +65,9 @@ impl Options<'_> {
     }
 }
 
-/// Centres (row-major), labels, inertia, iterations, whether the run converged, and why Lloyd's method replaced the
+/// Centres (row-major, in float64 if float32 would not hold them), labels, inertia, iterations, whether the run converged, and why Lloyd's method replaced the
 /// local one.
-type Fitted<'py> = (Bound<'py, PyArray1<f32>>, Bound<'py, PyArray1<i64>>, f64, usize, bool, Option<String>);
+type Fitted<'py> = (Bound<'py, PyAny>, Bound<'py, PyArray1<i64>>, f64, usize, bool, Option<String>);
 
 /// Trains and assigns.
 #[pyfunction]
@@ -83,14 +83,31 @@ fn kmeans<'py>(
 
     let factors = [fit.k, fit.runs, fit.max_iterations + 1];
     let work = factors.into_iter().fold(rows.work() + rows.dim, usize::saturating_mul);
-    let (fitted, lloyd) = engine.run_any(py, work, |kernels| {
-        with_rows(&rows, |rows| {
-            let Clustering { kmeans, lloyd, info } = tasks::kmeans(kernels, rows, &fit, local)?;
-            Ok(((kmeans, lloyd), Some(info)))
-        })
+    let first = options.centers.as_ref().map(PyRows::borrow).transpose()?;
+    let (Clustering { kmeans: fitted, lloyd, .. }, given_centers) = engine.run_any(py, work, |kernels| {
+        let mut given = None;
+        if rows.given.is_some() || first.is_some_and(|first| first.given.is_some()) {
+            let first = first.as_ref().map(Rows::table).transpose()?;
+            given = tasks::kmeans_as_given(
+                kernels,
+                rows.table()?.view(),
+                first.as_ref().map(Table::view),
+                &fit,
+                local,
+            )?;
+        }
+        let (clustering, centers) = match given {
+            Some(given) => (given.clustering, Some(given.centroids)),
+            None => (with_rows(&rows, |rows| Ok(tasks::kmeans(kernels, rows, &fit, local)?))?, None),
+        };
+        let info = clustering.info;
+        Ok(((clustering, centers), Some(info)))
     })?;
 
-    let centers = fitted.codebook.into_centroids().into_pyarray(py);
+    let centers = match given_centers {
+        Some(centers) => centers.into_pyarray(py).into_any(),
+        None => fitted.codebook.into_centroids().into_pyarray(py).into_any(),
+    };
     let labels: Vec<i64> = fitted.assignments.iter().map(|&label| label.into()).collect();
     let reason = lloyd.map(|reason| reason.to_string());
     Ok((centers, labels.into_pyarray(py), fitted.inertia, fitted.iterations, fitted.converged, reason))

@@ -415,6 +415,12 @@ impl Heading {
         serde_json::to_value(Typed(self.kind, Some(cell))).unwrap_or_default()
     }
 
+    /// A column of f64.
+    #[must_use]
+    pub fn of_f64(name: &str) -> Self {
+        Self { kind: Scalar::Double.into(), ..Self::new(name) }
+    }
+
     /// A column of f32.
     #[must_use]
     pub fn of_f32(name: &str) -> Self {

@@ -10,7 +10,7 @@ use super::matrix::{Labels, Matrix};
 use super::narrow::Location;
 use super::rounding::{Number, Rounding};
 use crate::files::error::Fault;
-use crate::files::{BitRows, Context, FileError, Mode, Rows, memory};
+use crate::files::{BitRows, Context, FileError, Mode, Narrowing, Rows, memory};
 
 /// From this size on `load` maps a file. Below it a copy is cheap, and is scanned faster on huge pages.
 const MAP_FROM: u64 = 256 << 20;
@@ -136,7 +136,10 @@ impl Array {
 
         let Self { element, rows, dim, column_major } = *self;
         context.element_type = element.name();
-        if context.options.needs_all_rows() {
+        // The values that rounding changes are collected row by row.
+        let is_rounded =
+            element.size >= 4 && !element.is_single() && context.options.narrowing != Narrowing::Round;
+        if context.options.needs_all_rows() || (column_major && is_rounded) {
             return self.read_wide(reader, context);
         }
         // Bits in any other form are read as f32, and packed afterwards.
@@ -157,7 +160,7 @@ impl Array {
         memory::check((rows * dim * size_of::<f32>()) as u64)?;
         let mut buffer = AlignedBuf::<f32>::zeroed(rows * dim);
         let values = &mut buffer[..];
-        let mut rounding = Rounding::new(context.mode);
+        let mut rounding = Rounding::new(context);
         if element == Element::F32 && !column_major {
             element.pieces(reader, values.len(), |start, bytes| {
                 let (piece, mut finite) = (&mut values[start..][..bytes.len() / 4], true);
@@ -176,7 +179,10 @@ impl Array {
             element.stream(reader, values.len(), |number| {
                 let position = row * dim + column;
                 values[position] =
-                    rounding.round(column, number).ok_or_else(|| number.refuse(position, row, column))?;
+                    rounding.round(position, number).ok_or_else(|| number.refuse(position, row, column))?;
+                if column + 1 == dim {
+                    rounding.given.end_row(position + 1, dim)?;
+                }
                 (row, column) = match column_major {
                     true if row + 1 == rows => (0, column + 1),
                     true => (row + 1, column),
@@ -186,15 +192,21 @@ impl Array {
                 Ok(())
             })?;
         }
-        let matrix = DenseRows::new(buffer, rows, dim)?;
-        context.warnings.extend(rounding.warnings(matrix.view(), |column| column.to_string()));
-        Ok(Rows::Dense(matrix))
+        rounding.given.finish(Rows::Dense(DenseRows::new(buffer, rows, dim)?))
     }
 
     fn read_wide(&self, reader: &mut dyn Read, context: &mut Context<'_>) -> Result<Rows, Fault> {
         let Self { element, rows, dim, column_major } = *self;
         let (mut values, mut matrix) = (Vec::new(), Matrix::new(Labels::Positions, context));
-        element.stream(reader, rows * dim, |number| memory::push(&mut values, number.to_f64()))?;
+        let rounding = Rounding::new(context);
+        element.stream(reader, rows * dim, |number| {
+            if rounding.may_widen(number) {
+                return memory::push(&mut values, number.to_f64());
+            }
+            let at = values.len();
+            let (row, column) = if column_major { (at % rows, at / rows) } else { (at / dim, at % dim) };
+            Err(number.refuse(row * dim + column, row, column))
+        })?;
         for row in (0..rows).take_while(|_| dim > 0) {
             let position = |column| if column_major { column * rows + row } else { row * dim + column };
             (0..dim).try_for_each(|column| matrix.push(Number::Double(values[position(column)])))?;

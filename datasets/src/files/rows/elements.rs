@@ -80,6 +80,11 @@ impl Element {
         }
     }
 
+    /// Whether it is f32, in either byte order.
+    pub(crate) fn is_single(self) -> bool {
+        (self.class, self.size) == (Class::Float, 4)
+    }
+
     /// NumPy's name of the type.
     pub(crate) fn name(self) -> String {
         let class = match self.class {

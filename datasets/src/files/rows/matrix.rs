@@ -66,7 +66,7 @@ impl Matrix {
             dim: 0,
             filled: 0,
             labels,
-            rounding: Rounding::new(context.mode),
+            rounding: Rounding::new(context),
             wide: context.options.needs_all_rows().then(Vec::new),
             skipped: context.options.skip_missing.then(Vec::new),
             has_gap: false,
@@ -107,12 +107,9 @@ impl Matrix {
         if self.wide.is_some() {
             return self.push_wide(number);
         }
-        let Some(value) = self.rounding.round(self.filled, number) else {
-            return Err(number.refuse(
-                self.rows * self.dim + self.filled,
-                self.rows,
-                self.labels.of(self.filled),
-            ));
+        let position = self.rows * self.dim + self.filled;
+        let Some(value) = self.rounding.round(position, number) else {
+            return Err(number.refuse(position, self.rows, self.labels.of(self.filled)));
         };
         self.tail.push(value);
         self.filled += 1;
@@ -135,7 +132,7 @@ impl Matrix {
     fn push_wide(&mut self, number: Number) -> Result<(), Fault> {
         match (number.to_f64(), &mut self.wide) {
             (value, _) if value.is_nan() && self.skipped.is_some() => self.gap(),
-            (value, Some(wide)) if value.is_finite() => {
+            (value, Some(wide)) if value.is_finite() && self.rounding.may_widen(number) => {
                 self.filled += 1;
                 memory::push(wide, value)
             }
@@ -194,7 +191,7 @@ impl Matrix {
         }
         self.rows += 1;
         self.filled = 0;
-        Ok(())
+        self.rounding.given.end_row(self.rows * self.dim, self.dim)
     }
 
     /// An error about the value that would be pushed next.
@@ -267,7 +264,6 @@ impl Matrix {
         }
         let rows = self.take_rows()?;
         let Some(view) = rows.dense() else { return Ok(rows) };
-        context.warnings.extend(self.rounding.warnings(view, |column| self.labels.of(column)));
         // The reader of CSV has warned of a total with a label.
         if matches!(self.labels, Labels::Columns(_))
             && !context.warnings.iter().any(|warning| warning.contains(TOTAL))
@@ -291,7 +287,7 @@ impl Matrix {
                 ));
             }
         }
-        Ok(rows)
+        self.rounding.given.finish(rows)
     }
 
     fn take_rows(&mut self) -> Result<Rows, Fault> {

@@ -1,16 +1,13 @@
-//! Rounds the numbers of a file to f32, and finds the columns in which that loses information.
+//! Rounds the numbers of a file to f32, and refuses those that must not be rounded.
 
 use std::fmt;
 
-use tensor_kernels::{DenseView, KernelError};
+use tensor_kernels::KernelError;
 
+use super::given::GivenValues;
+use super::precision::Loss;
 use crate::files::error::Fault;
-use crate::files::{FileError, Mode};
-
-/// Columns that get a warning of their own.
-const MAX_WARNINGS: usize = 3;
-/// An error above this share of a column's range is reported. Ordinary f64 data stay near 2^-25.
-const COARSE: f64 = 1.0 / (1 << 20) as f64;
+use crate::files::{Context, FileError, Mode, Narrowing, Rows};
 
 /// A number as a file stores it.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -51,6 +48,16 @@ impl Number {
         rounded.is_finite() && (error == 0.0 || mode == Mode::Load || matches!(self, Self::Double(_)))
     }
 
+    /// False for some integers beyond 2^53.
+    #[inline]
+    fn fits_f64(self) -> bool {
+        match self {
+            Self::Single(_) | Self::Double(_) => true,
+            Self::Int(value) => value as f64 as i128 == value.into(),
+            Self::UInt(value) => value as f64 as i128 == value.into(),
+        }
+    }
+
     /// The error for a number that does not [fit](Self::fits). `position` counts values from the file's first.
     #[cold]
     pub(crate) fn refuse(self, position: usize, row: usize, column: impl fmt::Display) -> Fault {
@@ -62,7 +69,9 @@ impl Number {
             }
             _ => (value(self.to_string(), "an integer that f32 holds exactly"), self.to_string()),
         };
-        let problem = if self.to_f64().is_finite() {
+        let problem = if !self.fits_f64() {
+            "has more digits than float64 holds; subtract an offset from the column, or leave it out"
+        } else if self.to_f64().is_finite() {
             "does not fit in f32; rescale the column"
         } else {
             "is not a finite number; drop the row or fill in the value"
@@ -82,74 +91,53 @@ impl fmt::Display for Number {
     }
 }
 
-/// Range and largest rounding error of a column.
-#[derive(Debug, Clone, Copy)]
-struct Spread {
-    min: f64,
-    max: f64,
-    error: f64,
-}
-
-/// The rounding errors of a dense matrix, by column.
+/// Rounds the values of a dense matrix, row by row, and keeps the given ones where they may be needed.
 #[derive(Debug)]
 pub(crate) struct Rounding {
     mode: Mode,
-    columns: Vec<Spread>,
+    /// Whether an integer may lose digits even in f64.
+    rounds_long_integers: bool,
+    pub(crate) given: GivenValues,
 }
 
 impl Rounding {
-    /// Wider rows are rounded without statistics, which would be six times the size of a single row.
-    const MAX_COLUMNS: usize = 1 << 16;
+    pub(crate) fn new(context: &Context<'_>) -> Self {
+        let rounds_long_integers = context.options.narrowing == Narrowing::Round || context.options.scales();
+        Self { mode: context.mode, rounds_long_integers, given: GivenValues::new(context) }
+    }
 
-    pub(crate) const fn new(mode: Mode) -> Self {
-        Self { mode, columns: Vec::new() }
+    /// Whether the number may pass through f64.
+    #[inline]
+    pub(crate) fn may_widen(&self, number: Number) -> bool {
+        self.rounds_long_integers || number.fits_f64()
     }
 
     /// The nearest f32, or `None` if the number must be [refused](Number::refuse).
     #[inline(always)]
-    pub(crate) fn round(&mut self, column: usize, number: Number) -> Option<f32> {
+    pub(crate) fn round(&mut self, position: usize, number: Number) -> Option<f32> {
         let (rounded, error) = number.round();
-        if self.mode == Mode::Load && column < Self::MAX_COLUMNS && !matches!(number, Number::Single(_)) {
-            let value = number.to_f64();
-            if column >= self.columns.len() {
-                self.columns.resize(column + 1, Spread { min: f64::MAX, max: f64::MIN, error: 0.0 });
+        if error > 0.0 {
+            if !self.may_widen(number) {
+                return None;
             }
-            let spread = &mut self.columns[column];
-            spread.min = spread.min.min(value);
-            spread.max = spread.max.max(value);
-            spread.error = spread.error.max(error);
+            self.given.push(position, number.to_f64());
         }
         number.fits((rounded, error), self.mode).then_some(rounded)
     }
+}
 
-    /// A warning for each column whose rounding is coarse and leaves two rows with the same value.
-    ///
-    /// Among many ordinary f64 values some always share an f32, so equal values alone are not worth a warning.
-    pub(crate) fn warnings(&self, rows: DenseView<'_>, label: impl Fn(usize) -> String) -> Vec<String> {
-        let coarse = |spread: &Spread| {
-            spread.error >= 1.0
-                || (spread.max > spread.min && spread.error > (spread.max - spread.min) * COARSE)
-        };
-        let repeats = |column: usize| {
-            let mut values: Vec<u32> = rows.iter().map(|row| row[column].to_bits()).collect();
-            values.sort_unstable();
-            values.windows(2).any(|pair| pair[0] == pair[1])
-        };
-        let mut merged =
-            self.columns.iter().enumerate().filter(|&(column, spread)| coarse(spread) && repeats(column));
-        let warning = |(column, spread): (usize, &Spread)| warning(&label(column), spread.error);
-        let mut warnings: Vec<String> = merged.by_ref().take(MAX_WARNINGS).map(warning).collect();
-        if merged.next().is_some() {
-            warnings.push("rounding to f32 merges close values of further columns too".to_owned());
-        }
-        warnings
+/// The rows of a whole path as [`Narrowing`] asks for them.
+pub(crate) fn narrowed(rows: Rows, context: &Context<'_>) -> Result<Rows, Fault> {
+    match rows {
+        Rows::Wide(rows) if context.options.narrowing != Narrowing::Keep => match rows.view().loss() {
+            Some(loss) => Err(refusal(loss, &context.columns)),
+            None => Ok(rows.into_rounded()),
+        },
+        rows => Ok(rows),
     }
 }
 
-pub(crate) fn warning(column: &str, error: f64) -> String {
-    let error = if error >= 1.0 { format!("{error:.0}") } else { format!("{error:.1e}") };
-    format!(
-        "column {column}: rounding to f32 merges close values (largest error {error}); subtract an offset from \
-         the column, or leave it out"
-    )
+pub(crate) fn refusal(loss: Loss, names: &[String]) -> Fault {
+    let column = names.get(loss.column).map_or_else(|| loss.column.to_string(), |name| format!("`{name}`"));
+    Fault::content(format!("column {column}: {loss}"))
 }

@@ -41,7 +41,7 @@ impl Scaling {
 
     /// A standardised value of a column in the file's own units.
     #[must_use]
-    pub fn restore(&self, column: usize, value: f32) -> f64 {
-        f64::from(value) * self.deviations[column] + self.means[column]
+    pub fn restore(&self, column: usize, value: impl Into<f64>) -> f64 {
+        value.into() * self.deviations[column] + self.means[column]
     }
 }

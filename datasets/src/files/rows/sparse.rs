@@ -5,9 +5,10 @@ use std::io::Read;
 use tensor_kernels::{KernelError, SparseBatch};
 
 use super::elements::{Class, Element};
+use super::precision::{Loss, is_large};
 use super::rounding::{self, Number};
 use crate::files::error::{DAMAGED, Fault};
-use crate::files::{Context, FileError, Mode, memory};
+use crate::files::{Context, FileError, Mode, Narrowing, memory};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Layout {
@@ -191,7 +192,7 @@ fn values(
         let element = member.element;
         let mut values = Vec::new();
         let mut vanished = 0_usize;
-        let mut worst = (0.0, 0);
+        let mut large = Vec::new();
         element.stream(reader, count(member.shape, "values", Some(expected as u64))?, |number| {
             let position = values.len();
             let (rounded, error) = number.round();
@@ -201,15 +202,18 @@ fn values(
                 return Err(number.refuse(position, row, column));
             }
             vanished += usize::from(vanishes);
-            if error > worst.0 {
-                worst = (error, position);
+            if context.options.narrowing != Narrowing::Round
+                && !element.is_single()
+                && is_large(number.to_f64())
+            {
+                memory::push(&mut large, (place(position).1 as usize, number.to_f64()))?;
             }
             memory::push(&mut values, rounded)
         })?;
 
         context.element_type = element.name();
-        if worst.0 >= 1.0 {
-            context.warnings.push(rounding::warning(&place(worst.1).1.to_string(), worst.0));
+        if let Some(loss) = Loss::of_entries(large) {
+            return Err(rounding::refusal(loss, &[]));
         }
         if vanished > 0 {
             context.warnings.push(format!("stored values too small for f32 are dropped: {vanished}"));

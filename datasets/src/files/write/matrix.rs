@@ -12,7 +12,7 @@ use super::record::{Cell, Column, ColumnType};
 use super::table::TableWriter;
 use crate::files::rows::npy_header::Header;
 use crate::files::write::zip_output::{ZipOutput, write_zip};
-use crate::files::write_npy;
+use crate::files::{Heading, write_npy};
 
 /// Writes a matrix of f32.
 ///
@@ -50,6 +50,50 @@ pub fn write_matrix(
                     Some(ids) => table.row(&[Cell::Text(&ids[row]), vector])?,
                     None => table.row(&[vector])?,
                 }
+            }
+            table.finish()
+        }
+    }
+}
+
+/// As [`write_matrix`], for rows of `dim` f64 values. In a table, each component is a column: with these `names`, or as
+/// `vector_0` and so on.
+///
+/// # Errors
+/// An I/O error, or a number of ids other than the number of rows.
+pub fn write_wide_matrix(
+    file: File,
+    format: FileFormat,
+    values: &[f64],
+    dim: usize,
+    names: &[String],
+    ids: Option<&[String]>,
+) -> io::Result<()> {
+    let rows = values.len() / dim;
+    check_ids(ids, rows)?;
+    format.check_rows(rows)?;
+    let mut bytes = values.iter().map(|value| value.to_le_bytes());
+
+    match format {
+        FileFormat::Npy => {
+            let mut file = BufWriter::new(file);
+            Header::write(&mut file, "<f8", &[rows as u64, dim as u64])?;
+            bytes.try_for_each(|value| file.write_all(&value))?;
+            file.flush()
+        }
+        FileFormat::Npz => {
+            Archive::write(file, ids, |archive| archive.array("vectors", "<f8", &[rows, dim], bytes))
+        }
+        _ => {
+            let name = |at: usize| names.get(at).cloned().unwrap_or_else(|| format!("vector_{at}"));
+            let headings = Vec::from_iter((0..dim).map(|at| Heading::of_f64(&name(at))));
+            let id = ids.map(|_| Column::new("id", ColumnType::Text));
+            let mut table = TableWriter::with_headings(file, format, id.as_slice(), &headings)?;
+            for (at, row) in values.chunks_exact(dim).enumerate() {
+                let id = ids.map(|ids| Cell::Text(&ids[at]));
+                let texts = Vec::from_iter(row.iter().map(|value| format!("{value:?}")));
+                table
+                    .row_with(id.as_slice(), &Vec::from_iter(texts.iter().map(|text| Some(text.as_str()))))?;
             }
             table.finish()
         }

@@ -116,7 +116,7 @@ impl Duplicates {
         copies.iter().for_each(|&(_, second)| *weights.entry(second as usize).or_insert(1) += 1);
         joiner.pairs_among(1.0, some, None, &mut |left, right, _| {
             let [of_left, of_right] = [left, right].map(|row| weights.get(&row).copied().unwrap_or(1));
-            let are_equal = of_right > 1 && rows.stored(left) == rows.stored(right);
+            let are_equal = of_right > 1 && rows.are_equal(left, right);
             self.pairs += of_left * of_right + if are_equal { of_right * (of_right - 1) / 2 } else { 0 };
             self.link(left, right);
         })

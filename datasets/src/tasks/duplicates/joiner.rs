@@ -343,6 +343,7 @@ impl<F: Frontend> Joiner for BlockJoiner<'_, '_, F> {
 
     fn approximates(&self, rows: usize) -> bool {
         let dim = match self.access {
+            Access::Copied(table) if self.options.needs_given_values(table, None) => None,
             Access::Copied(table) => table.dense().map(|table| table.dim()),
             Access::Batched(rows) => Some(rows.dim()),
         };

@@ -89,7 +89,9 @@ pub fn duplicates_within<F: Frontend>(
 ) -> Result<FoundDuplicates, F::Error> {
     let tables = Tables { first: rows, second: None, blocks };
     let is_large = |table: &SearchRows<'_>| table.rows() * table.row_bytes() >= MIN_BATCHED_BYTES;
-    let table = rows.dense().filter(|table| RowBuffer::suits(*table) && is_large(table));
+    // A store holds only rounded values.
+    let may_round = !options.pairs.needs_given_values(rows, None);
+    let table = rows.dense().filter(|table| may_round && RowBuffer::suits(*table) && is_large(table));
     let Some((table, metric)) = table.zip(options.pairs.metric.dense()) else {
         return in_blocks(kernels, frontend, tables, Access::Copied(rows), options);
     };

@@ -12,12 +12,16 @@ pub(in crate::tasks) fn score(
     right: usize,
     metric: impl Into<RowMetric>,
 ) -> f64 {
+    let metric = metric.into();
+    if rows.wide().is_some() && metric == SparseMetric::L2.into() {
+        return rows.given_distance(left as u32, rows, right as u32);
+    }
     if rows.dense().is_none() {
-        return score_of_columns(merged_columns(rows, left, right), metric.into());
+        return score_of_columns(merged_columns(rows, left, right), metric);
     }
     let left = rows.stored(left).1;
     let right = rows.stored(right).1;
-    score_of_columns(left.iter().zip(right.iter()).map(|(&a, &b)| [a, b]), metric.into())
+    score_of_columns(left.iter().zip(right.iter()).map(|(&a, &b)| [a, b]), metric)
 }
 
 /// The values of two rows in each column that either of them stores, ascending.

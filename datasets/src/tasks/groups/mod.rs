@@ -88,7 +88,7 @@ fn by_average<F: Frontend>(
         for &ScoredPair { left, right, score } in found {
             let [of_left, of_right] = [left, right].map(|row| groups.weight(row));
             pair_count += of_left * of_right;
-            if of_right > 1 && rows.stored(left as usize) == rows.stored(right as usize) {
+            if of_right > 1 && rows.are_equal(left as usize, right as usize) {
                 pair_count += of_right * (of_right - 1) / 2;
             }
             // The kernel has decided exactly, while the score is rounded.

@@ -1,12 +1,14 @@
 //! The task of clustering: k-means by Lloyd's method or by the local one.
 
 mod distances;
+mod given;
 
 use tensor_kernels::clustering::LloydReason;
 use tensor_kernels::{
     KMeans, KMeansFitOptions, KMeansRows, KernelError, Kernels, LocalKMeansOptions, RunInfo,
 };
 
+pub use self::given::{GivenClustering, kmeans_as_given};
 use super::task::with_memory_budget;
 
 /// The result of [`kmeans`].

@@ -3,6 +3,7 @@
 //! | rows | metric | kernel |
 //! |---|---|---|
 //! | bits | Hamming, Jaccard | the bit join |
+//! | f64, where rounding matters | L2 | as for dense rows, as a filter with a margin |
 //! | dense, with a recall target | cosine, L2 | the approximate join, where it applies |
 //! | dense | cosine, dot, L2 | the dense join, or a search if its copies do not fit in memory |
 //! | dense | Jaccard | as for sparse rows |
@@ -22,7 +23,7 @@ use super::{PairOptions, Sink};
 use crate::memory::fits_in_memory;
 use crate::tasks::frontend::Frontend;
 use crate::tasks::recall::{RecallReport, WhyExact, approximable};
-use crate::tasks::rows::RowsView;
+use crate::tasks::rows::{Offset, RowsView};
 use crate::tasks::search::{SearchOptions, search_exactly};
 use crate::tasks::task::Task;
 
@@ -81,6 +82,10 @@ pub(super) fn join_exactly<F: Frontend>(
     options: &PairOptions,
     sink: &mut Sink<'_, F::Error>,
 ) -> Result<(), F::Error> {
+    if options.needs_given_values(left, right) {
+        return join_given_values(task, kernels, left, right, options, sink);
+    }
+
     let mut job = JoinJob { task, kernels, options, has_two_tables: right.is_some(), sink };
     let right = right.unwrap_or(left);
     if let (Some(rows), Some(others)) = (left.dense(), right.dense())
@@ -104,6 +109,36 @@ pub(super) fn join_exactly<F: Frontend>(
     }
 }
 
+/// Joins the shifted rows, and keeps the pairs whose given values meet the threshold.
+fn join_given_values<F: Frontend>(
+    task: &mut Task<'_, F>,
+    kernels: &Kernels,
+    left: RowsView<'_>,
+    right: Option<RowsView<'_>>,
+    options: &PairOptions,
+    sink: &mut Sink<'_, F::Error>,
+) -> Result<(), F::Error> {
+    let offset = Offset::of(left);
+    let shifted_left = offset.shift_all(left)?;
+    let shifted_right = right.map(|right| offset.shift_all(right)).transpose()?;
+    let filter = PairOptions { threshold: shifted_left.widen(options.threshold)?, ..*options };
+
+    let right = right.unwrap_or(left);
+    let limit = options.threshold.to_f64();
+    let mut pairs = Vec::new();
+    let decide = &mut |candidates: &[ScoredPair]| {
+        let scored = |&pair: &ScoredPair| ScoredPair {
+            score: left.given_distance(pair.left, right, pair.right),
+            ..pair
+        };
+        pairs.clear();
+        pairs.extend(candidates.iter().map(scored).filter(|pair| pair.score <= limit));
+        sink(&pairs)
+    };
+    let shifted_right = shifted_right.as_ref().map(|rows| RowsView::Dense(rows.view()));
+    join_exactly(task, kernels, RowsView::Dense(shifted_left.view()), shifted_right, &filter, decide)
+}
+
 /// The pairs and the metric for the approximate kernel, if it applies. That rests only on the kind and shape of the rows
 /// and on the options.
 fn approximate_arguments<'a>(
@@ -112,6 +147,9 @@ fn approximate_arguments<'a>(
     options: &PairOptions,
     target: RecallTarget,
 ) -> Result<(DensePairs<'a>, Metric), WhyExact> {
+    if options.needs_given_values(left, right) {
+        return Err(WhyExact::GivenValues);
+    }
     let (left, metric) = approximable(left, options.metric)?;
     let pairs = match right {
         Some(right) => {

@@ -13,7 +13,7 @@ pub(super) use self::join::{SUGGESTED_RECALL, approximation};
 pub use self::links::Links;
 use super::frontend::Frontend;
 use super::metric::RowMetric;
-use super::rows::{BlockRows, Subset, Tables};
+use super::rows::{BlockRows, RowsView, Subset, Tables};
 use super::task::{Outcome, Task};
 
 /// Pairs that are copied at a time, to give them the numbers of their rows in the tables.
@@ -37,6 +37,10 @@ impl PairOptions {
     #[must_use]
     pub const fn new(metric: RowMetric, threshold: Threshold) -> Self {
         Self { metric, threshold, skip_empty_rows: false, recall: None }
+    }
+
+    pub(super) fn needs_given_values(&self, left: RowsView<'_>, right: Option<RowsView<'_>>) -> bool {
+        left.needs_given_values(right, self.metric, Some(self.threshold))
     }
 }
 

@@ -11,7 +11,7 @@ impl<'a> RowsView<'a> {
     pub(crate) fn non_zeros(self) -> Option<usize> {
         match self {
             Self::Sparse(rows) => Some(rows.nnz()),
-            Self::Dense(_) | Self::Narrow(_) => {
+            Self::Dense(_) | Self::Narrow(_) | Self::Wide(_) => {
                 Some((0..self.rows()).flat_map(|row| self.non_zero_entries(row)).count())
             }
             Self::Bits(_) => None,

@@ -10,7 +10,7 @@ use tensor_kernels::{
     AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch, Threads,
 };
 
-use crate::files::{BitLayout, BitRows, Rows};
+use crate::files::{BitLayout, BitRows, Rows, WideView};
 use crate::memory::check_memory;
 use crate::workers::{Workers, take_front};
 
@@ -24,6 +24,8 @@ pub enum RowsView<'a> {
     Dense(DenseView<'a>),
     /// Dense rows of halves, bytes or quantised codes.
     Narrow(SearchRows<'a>),
+    /// Dense f32 rows with the f64 values that they were rounded from.
+    Wide(WideView<'a>),
     /// Sparse rows.
     Sparse(&'a SparseBatch<'a>),
     /// Rows of packed bits. They have no [`entries`](Self::entries).
@@ -36,6 +38,7 @@ impl<'a> From<&'a Rows> for RowsView<'a> {
             Rows::Dense(rows) => Self::Dense(rows.view()),
             Rows::Mapped(rows) => Self::Dense(rows.view()),
             Rows::Narrow(rows) => Self::Narrow(rows.view()),
+            Rows::Wide(rows) => Self::Wide(rows.view()),
             Rows::Sparse(rows) => Self::Sparse(rows),
             Rows::Bits(rows) => Self::Bits(rows.view()),
         }
@@ -58,6 +61,7 @@ impl<'a> RowsView<'a> {
         match self {
             Self::Dense(rows) => Some(SearchRows::F32(rows)),
             Self::Narrow(rows) => Some(rows),
+            Self::Wide(rows) => Some(SearchRows::F32(rows.rounded())),
             Self::Sparse(_) | Self::Bits(_) => None,
         }
     }
@@ -68,6 +72,7 @@ impl<'a> RowsView<'a> {
         match self {
             Self::Dense(rows) => rows.rows(),
             Self::Narrow(rows) => rows.rows(),
+            Self::Wide(rows) => rows.rounded().rows(),
             Self::Sparse(rows) => rows.rows(),
             Self::Bits(rows) => rows.rows(),
         }
@@ -79,6 +84,7 @@ impl<'a> RowsView<'a> {
         match self {
             Self::Dense(rows) => rows.dim(),
             Self::Narrow(rows) => rows.dim(),
+            Self::Wide(rows) => rows.rounded().dim(),
             Self::Sparse(rows) => rows.dim() as usize,
             Self::Bits(rows) => 8 * rows.width(),
         }
@@ -93,8 +99,17 @@ impl<'a> RowsView<'a> {
                 rows.write_row(row, &mut values);
                 (&[], values.into(), &[])
             }
+            Self::Wide(rows) => (&[], rows.rounded().row(row).into(), &[]),
             Self::Sparse(rows) => (rows.row(row).0, rows.row(row).1.into(), &[]),
             Self::Bits(rows) => (&[], Cow::default(), rows.row(row)),
+        }
+    }
+
+    /// Whether two rows are the same, also before any rounding.
+    pub(crate) fn are_equal(self, left: usize, right: usize) -> bool {
+        match self {
+            Self::Wide(rows) => rows.row(left) == rows.row(right),
+            _ => self.stored(left) == self.stored(right),
         }
     }
 
@@ -116,9 +131,11 @@ impl<'a> RowsView<'a> {
 
     /// A copy of some rows, given in ascending order; `None` if they are all. Up to so many `threads` copy sparse rows.
     pub fn select(self, rows: &[u32], threads: Threads) -> io::Result<Option<Rows>> {
-        if rows.len() == self.rows() {
-            return Ok(None);
-        }
+        (rows.len() != self.rows()).then(|| self.copy(rows, threads)).transpose()
+    }
+
+    /// The same, also for all rows.
+    pub(crate) fn copy(self, rows: &[u32], threads: Threads) -> io::Result<Rows> {
         let stored = || rows.iter().map(|&row| self.stored(row as usize));
         let selected = match self {
             Self::Dense(all) | Self::Narrow(SearchRows::F32(all)) => {
@@ -133,7 +150,11 @@ impl<'a> RowsView<'a> {
             }
             Self::Narrow(all) => {
                 check_memory((rows.len() * (all.row_bytes() + size_of::<Int8Scale>())) as u64)?;
-                return Ok(NarrowRows::select(all, rows).map(Rows::Narrow));
+                let copy = NarrowRows::select(all, rows).map(Rows::Narrow);
+                return copy.ok_or_else(|| io::Error::other("rows of this type cannot be copied"));
+            }
+            Self::Wide(all) => {
+                Ok(Rows::Wide(all.select(rows, Self::Dense(all.rounded()).copy(rows, threads)?)?))
             }
             Self::Sparse(all) => Ok(Rows::Sparse(select_sparse(all, rows, threads)?)),
             Self::Bits(all) => {
@@ -142,7 +163,7 @@ impl<'a> RowsView<'a> {
                 Ok(Rows::Bits(bits))
             }
         };
-        selected.map(Some).map_err(io::Error::other)
+        selected.map_err(io::Error::other)
     }
 
     /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with
@@ -167,12 +188,19 @@ impl<'a> RowsView<'a> {
     }
 
     fn find_copies(self, rows: &[u32], keep: usize) -> Vec<(u32, u32)> {
-        let stored = |at: usize| self.stored(rows[at] as usize);
-        let hash = |at| {
-            let (columns, values, packed) = stored(at);
-            RowHash::default().columns(columns).floats(&values).bytes(packed)
+        let row = |at: usize| rows[at] as usize;
+        let hash = |at| match self {
+            // Adding 0 turns -0 into 0.
+            Self::Wide(all) => all
+                .row(row(at))
+                .iter()
+                .fold(RowHash::default(), |hash, value| hash.bytes(&(value + 0.0).to_le_bytes())),
+            _ => {
+                let (columns, values, packed) = self.stored(row(at));
+                RowHash::default().columns(columns).floats(&values).bytes(packed)
+            }
         };
-        let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| stored(a) == stored(b));
+        let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| self.are_equal(row(a), row(b)));
         later_copies(&equal, rows, keep)
     }
 }

@@ -11,11 +11,12 @@ use tensor_kernels::{
 };
 
 use super::batches::{Batches, MAX_BATCH};
+use super::given::{Candidates, GivenSearch};
 use super::{SearchOptions, Visit};
 use crate::memory::fits_in_memory;
 use crate::tasks::frontend::{Frontend, SearchStages};
 use crate::tasks::metric::RowMetric;
-use crate::tasks::rows::RowsView;
+use crate::tasks::rows::{Offset, RowsView};
 use crate::tasks::task::Task;
 
 /// So few queries take one or two calls of the kernel, which codes the rows itself if that pays.
@@ -40,6 +41,10 @@ pub(in crate::tasks) fn search_exactly<F: Frontend>(
     visit: &mut Visit<'_, F::Error>,
 ) -> Result<(), F::Error> {
     let query_rows = queries.unwrap_or(corpus);
+    if options.needs_given_values(corpus, queries) {
+        return search_given_values(task, kernels, corpus, query_rows, options, visit);
+    }
+
     let mut batches = Batches::new(query_rows.rows(), corpus.rows(), options.k);
     batches.keeps_results = options.keeps_results;
     batches.max_size = match corpus {
@@ -58,6 +63,30 @@ pub(in crate::tasks) fn search_exactly<F: Frontend>(
     } else {
         job.sparse(corpus, queries)
     }
+}
+
+fn search_given_values<F: Frontend>(
+    task: &mut Task<'_, F>,
+    kernels: &Kernels,
+    corpus: RowsView<'_>,
+    queries: RowsView<'_>,
+    options: &SearchOptions,
+    visit: &mut Visit<'_, F::Error>,
+) -> Result<(), F::Error> {
+    let offset = &Offset::of(corpus);
+    let shifted = offset.shift_all(corpus)?;
+    let search = GivenSearch { corpus, offset, queries, k: options.k, threshold: options.threshold };
+    search.run(
+        kernels,
+        &mut |kernels, Candidates { queries, k, threshold }, visit| {
+            // The candidates of a `k` are dropped as they come.
+            let keeps_results = options.keeps_results && k == options.k;
+            let options = SearchOptions { k, threshold, keeps_results, ..*options };
+            let [rows, queries] = [shifted.view(), queries].map(RowsView::Dense);
+            search_exactly(task, kernels, rows, Some(queries), &options, visit)
+        },
+        visit,
+    )
 }
 
 /// One call of [`search_exactly`].

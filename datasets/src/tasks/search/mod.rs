@@ -5,11 +5,14 @@
 //! 1. The surplus copies of equal sparse rows are set aside.
 //! 2. With a recall target, an approximate kernel finds the neighbours, where it applies. That rests only on the kind
 //!    and shape of the rows and on the options.
-//! 3. Otherwise `exact` picks the kernel and runs the queries through it in `batches`.
+//! 3. Otherwise `exact` picks the kernel and runs the queries through it in `batches`. Where rounding to f32 matters, the
+//!    kernel only finds candidates, and `given` decides among them.
 //! 4. Each list loses what is no result, such as the query's own row.
 
 mod batches;
 mod exact;
+mod given;
+mod given_index;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +21,8 @@ use tensor_kernels::{Kernels, Metric, Neighbor, RecallTarget, SearchRows, Thresh
 pub use self::batches::Batches;
 pub use self::exact::FEW_QUERIES;
 pub(super) use self::exact::search_exactly;
+pub(super) use self::given::GivenSearch;
+pub use self::given_index::GivenIndex;
 use super::frontend::Frontend;
 use super::metric::RowMetric;
 use super::recall::{RecallReport, WhyExact, approximable};
@@ -62,6 +67,10 @@ impl SearchOptions {
             keeps_results: false,
         }
     }
+
+    fn needs_given_values(&self, corpus: RowsView<'_>, queries: Option<RowsView<'_>>) -> bool {
+        corpus.needs_given_values(queries, self.metric, self.threshold)
+    }
 }
 
 /// Takes a query and its neighbours. An error stops the search.
@@ -104,7 +113,7 @@ fn search_block<F: Frontend>(
 
     // A row need not come first in its own list: its earlier copies do. So it is removed by its number.
     let exact = SearchOptions { k: options.k.map(|k| k.saturating_add(is_self_search.into())), ..*options };
-    let distinct_rows = without_surplus_copies(task, block.first, queries.len(), exact.k);
+    let distinct_rows = without_surplus_copies(task, block.first, queries, &exact);
     let corpus = distinct_rows.as_deref().map_or(block.first, |rows| Selection::new(block.first.table, rows));
     let results = ResultFilter { corpus, queries, is_self_search, options };
     let visit = &mut |query, found| results.pass(query, found, visit);
@@ -129,20 +138,22 @@ fn without_empty_rows(rows: Selection<'_>) -> Vec<u32> {
     rows.rows().filter(|&row| !rows.table.is_zero(row as usize)).collect()
 }
 
-/// The rows of a sparse corpus that can be among the `k` nearest of a query; `None` if all are searched.
+/// The rows of a corpus that can be among the `k` nearest of a query; `None` if all are searched.
 ///
-/// Ties go to the lower row, so only the first `k` of equal rows can be found. The sparse kernels would rank all of them
-/// for each query. The dense kernel leaves them out by itself.
+/// Ties go to the lower row, so only the first `k` of equal rows can be found. The sparse kernels and a search by given
+/// values would rank all of them for each query. The dense kernel leaves them out by itself.
 fn without_surplus_copies<F>(
     task: &Task<'_, F>,
     corpus: Selection<'_>,
-    queries: usize,
-    k: Option<usize>,
+    queries: Selection<'_>,
+    options: &SearchOptions,
 ) -> Option<Vec<u32>> {
-    if !matches!(corpus.table, RowsView::Sparse(_)) || queries < MIN_QUERIES_TO_FIND_COPIES {
+    let ranks_copies = matches!(corpus.table, RowsView::Sparse(_))
+        || options.needs_given_values(corpus.table, Some(queries.table));
+    if !ranks_copies || queries.len() < MIN_QUERIES_TO_FIND_COPIES {
         return None;
     }
-    let k = k.filter(|&k| k > 0)?;
+    let k = options.k.filter(|&k| k > 0)?;
 
     // Without memory for finding them, the search is only slower.
     let mut rows = Vec::from_iter(corpus.rows());
@@ -201,6 +212,9 @@ impl<'a> ApproximateCall<'a> {
         options: &SearchOptions,
         target: RecallTarget,
     ) -> Result<Self, WhyExact> {
+        if options.needs_given_values(rows, queries) {
+            return Err(WhyExact::GivenValues);
+        }
         let (rows, metric) = approximable(rows, options.metric)?;
         let queries = queries.map(|queries| queries.dense().ok_or(WhyExact::SparseRows)).transpose()?;
         let k = options.k.ok_or(WhyExact::UnlimitedNeighbors)?;

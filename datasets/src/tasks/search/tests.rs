@@ -91,7 +91,8 @@ fn only_the_first_copies_of_a_sparse_row_are_searched() {
     let tables = Tables { first: RowsView::Sparse(&rows), second: None, blocks: None };
     let mut searched = None;
     Task::run_on_blocks(&kernels(), &Silent, tables, false, |task, _, block| {
-        searched = without_surplus_copies(task, block.first, rows.rows(), Some(2));
+        let options = SearchOptions { k: Some(2), ..SearchOptions::new(SparseMetric::Cosine.into()) };
+        searched = without_surplus_copies(task, block.first, block.first, &options);
         Ok(())
     })
     .unwrap();

@@ -1,6 +1,6 @@
 //! Reads the files of an import: its vectors, with their keys, values and metadata.
 
-use tensor_datasets::files::{Cells, IdSpelling, LoadError, Loaded, ReadOptions, load};
+use tensor_datasets::files::{Cells, IdSpelling, LoadError, Loaded, Narrowing, ReadOptions, Rows, load};
 use tensor_tools::format::grouped;
 use tensor_tools::notice;
 use tensor_tools::progress::Progress;
@@ -34,6 +34,9 @@ impl Contents {
         options.columns = columns.to_vec();
         options.dialect = args.dialect.dialect();
         options.dialect.id_spelling = Some(spelling);
+        if args.series {
+            options.narrowing = Narrowing::Keep;
+        }
         if args.texts.is_none() {
             options.id_column.clone_from(&args.key_column);
             options.value_column.clone_from(&args.value_column);
@@ -41,6 +44,11 @@ impl Contents {
 
         let progress = Progress::spinner(&config.local(), "reading");
         let mut loaded = load(&args.file, &options).map_err(unreadable)?;
+        // A series needs its given values only where rounding would distort its changes.
+        loaded.rows = match loaded.rows {
+            Rows::Wide(rows) if rows.view().loss().is_none() => rows.into_rounded(),
+            rows => rows,
+        };
         drop(progress);
 
         let is_value = |name: &&String| args.texts.is_none() && args.value_columns.contains(name);

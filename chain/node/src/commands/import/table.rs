@@ -422,11 +422,17 @@ impl<'a> Table<'a> {
             let reason = format!("column {column} is {}, but --log-returns needs positive values", after[at]);
             return Err(self.failure(row, reason));
         }
-        let change = |(&old, &new): (&f32, &f32)| match self.args.log_returns {
-            true => libm::log(f64::from(new) / f64::from(old)) as f32,
-            false => new - old,
+        let change = |old: f64, new: f64| match self.args.log_returns {
+            true => libm::log(new / old) as f32,
+            false => (new - old) as f32,
         };
-        let changes: Vec<f32> = before.iter().zip(after.iter()).map(change).collect();
+        let changes: Vec<f32> = match &self.loaded.rows {
+            Rows::Wide(rows) => {
+                let [before, after] = [row.saturating_sub(1), row].map(|row| rows.view().row(row));
+                before.iter().zip(after).map(|(&old, &new)| change(old, new)).collect()
+            }
+            _ => before.iter().zip(after.iter()).map(|(&old, &new)| change(old.into(), new.into())).collect(),
+        };
         round(SparseVec::from_dense(&changes))
             .map_err(|error| self.failure(row, format!("the change from the row before: {error}")))
     }

@@ -130,6 +130,8 @@ class DBSCAN(ClusterMixin, BaseEstimator):
         target: Target | None,
     ) -> tuple[NDArray[np.int64], NDArray[np.bool_], Report | None]:
         pool = engine(resolve_threads(self.threads, self.n_jobs), self.device)
+        if metric == "l2" and X.dtype in (np.int64, np.uint64):
+            X = X.astype(np.float64)  # as scikit-learn does, also for the integers that this rounds
         rows, _ = comparable(("X", X), None, metric)
         threshold = threshold_text(radius_as_threshold(eps, metric), metric)
         settings = {"metric": metric, "threshold": threshold, "min_samples": min_samples, "target": target}

@@ -11,7 +11,7 @@ from sklearn.metrics import DistanceMetric
 from sklearn.neighbors import BallTree, KDTree, sort_graph_by_row_values
 from sklearn.utils.validation import check_is_fitted, validate_data
 
-from .._inputs import Matrix, as_array, choice, integer
+from .._inputs import Matrix, as_rows, choice, integer
 from .._recall import Target, recall_target
 from ._parameters import ALGORITHMS, check_radius, resolve_metric, resolve_threads
 from ._searchers import PrecomputedSearcher, RowSearcher, concatenate_lists, split_lists
@@ -44,7 +44,7 @@ class NeighborsBase(BaseEstimator):
     _tree = None
 
     def fit(self, X: Matrix, y: object = None) -> Self:
-        """Keeps the rows to search, without a copy if they are C-ordered float32. Fit again after changing them.
+        """Keeps the rows to search, often without a copy. Fit again after changing them.
 
         `X` may also be a fitted neighbour estimator, a `KDTree` or a `BallTree`, whose rows are taken. `y` is ignored.
         """
@@ -88,7 +88,7 @@ class NeighborsBase(BaseEstimator):
         if X is None:
             return self._rows
         if self._is_plain(X):
-            return as_array("X", X)
+            return _kept_rows(X, self._metric)
         return self._validated(X, self._metric, reset=False)
 
     def _is_plain(self, X: Matrix) -> bool:
@@ -104,12 +104,11 @@ class NeighborsBase(BaseEstimator):
         )
 
     def _validated(self, X: Matrix, metric: str, reset: bool) -> Matrix:
-        """The rows are rounded here and not by scikit-learn, which would not warn."""
         X = for_validation(X)
         rows = validate_data(self, X, accept_sparse="csr", dtype=_FLOATS, reset=reset)
         if metric == "precomputed":
             return sort_graph_by_row_values(rows, copy=True) if issparse(rows) else rows
-        return rows.astype(np.float32, copy=False) if issparse(rows) else as_array("X", rows)
+        return _kept_rows(rows, metric)
 
     def _graph(self, offsets: NDArray[Any], ids: NDArray[Any], distances: NDArray[Any], mode: str) -> Any:
         values = distances if mode == "distance" else np.ones(len(ids))
@@ -230,6 +229,16 @@ class RadiusQueries(NeighborsBase):
             all_ids[members] = split_lists(ids, offsets)
             all_distances[members] = split_lists(distances, offsets)
         return concatenate_lists(all_ids, all_distances)
+
+
+def _kept_rows(X: Matrix, metric: str) -> Matrix:
+    """The rows as float32, or as float64 if their distances may depend on that."""
+    if issparse(X) and (metric != "l2" or X.dtype == np.float32):
+        return X.astype(np.float32, copy=False)
+    rows = as_rows("X", X, wide=metric == "l2")
+    if rows.is_sparse:
+        return X.astype(np.float32)
+    return rows.values if rows.given is None else rows.given
 
 
 def _new_searcher(rows: Matrix, metric: str) -> RowSearcher | PrecomputedSearcher:

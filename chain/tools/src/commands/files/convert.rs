@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_datasets::files::write::{FileFormat, write_matrix};
-use tensor_datasets::files::{FileError, write_npz};
+use tensor_datasets::files::write::{FileFormat, write_matrix, write_wide_matrix};
+use tensor_datasets::files::{FileError, Narrowing, write_npz};
 
 use super::destination::Destination;
 use super::flags::VectorArgs;
@@ -56,7 +56,11 @@ impl fmt::Display for Report {
 pub(super) fn run(config: &Config, args: &ConvertArgs) -> Result<(), Failure> {
     let open = |out| Destination::out(config, out, FileFormat::MATRICES, &[&args.file]);
     let out = args.out.as_deref().map(open).transpose()?;
-    let input = Input::load(config, &args.file, &args.vectors.options())?;
+    let mut options = args.vectors.options();
+    if out.is_none() {
+        options.narrowing = Narrowing::Round;
+    }
+    let input = Input::load(config, &args.file, &options)?;
     if let Some(out) = &out {
         let _progress = Progress::spinner(config, "writing");
         write_rows(config, &input, out)?;
@@ -68,7 +72,7 @@ pub(super) fn run(config: &Config, args: &ConvertArgs) -> Result<(), Failure> {
     Ok(output::answer(config.output, &Report { inputs: [input.describe()], out })?)
 }
 
-/// Writes the rows as float32, with their ids.
+/// Writes the rows with their ids: as float32, unless that is too coarse for them.
 pub(super) fn write_rows(config: &Config, input: &Input, out: &Destination) -> Result<(), Failure> {
     let sparse = input.sparse_rows().filter(|_| out.format() == FileFormat::Npz);
     if input.ids().is_some() && (sparse.is_some() || out.format() == FileFormat::Npy) {
@@ -83,6 +87,8 @@ pub(super) fn write_rows(config: &Config, input: &Input, out: &Destination) -> R
             })?;
             file.flush()
         }),
+        None if let Some(rows) = input.coarse_rows() => out
+            .write(|file| write_wide_matrix(file, out.format(), rows.given(), input.dim(), &[], input.ids())),
         None => {
             input.with_dense(|rows| out.write(|file| write_matrix(file, out.format(), rows, input.ids())))
         }

@@ -100,8 +100,8 @@ fn write_arrays(
         warnings.extend(input.ids().map(|_| no_ids.to_owned()));
         out.write(|file| rows.write_npy(BufWriter::new(file), &keep))?;
     } else {
-        warnings
-            .extend((read.element_type != "float32").then(|| "the rows are written as float32".to_owned()));
+        let is_rounded = read.element_type != "float32" && input.coarse_rows().is_none();
+        warnings.extend(is_rounded.then(|| "the rows are written as float32".to_owned()));
         let kept: Vec<u32> = (0..).take(input.rows()).filter(|&row| keep(row as usize)).collect();
         super::convert::write_rows(config, input.subset(&kept)?.as_ref().unwrap_or(input), out)?;
     }

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
 use tensor_datasets::files::{
-    Arrays, BitRows, Gaps, LoadError, Loaded, ReadOptions, Reading, Rows, Scaling, Table, Texts,
+    Arrays, BitRows, Gaps, LoadError, Loaded, ReadOptions, Reading, Rows, Scaling, Table, Texts, WideView,
     fits_in_memory, load_with,
 };
 use tensor_datasets::tasks::{RowsView, report};
@@ -296,6 +296,7 @@ impl Input {
     fn values_of(&self, row: usize) -> String {
         let named = |((at, value), name): ((usize, f32), &String)| match &self.scaling {
             Some(scaling) => format!("{name} {}", crate::format::significant(scaling.restore(at, value))),
+            None if let Some(rows) = self.view().wide() => format!("{name} {}", rows.row(row)[at]),
             None => format!("{name} {value}"),
         };
         self.view()
@@ -323,6 +324,11 @@ impl Input {
         }
     }
 
+    /// The rows, if their given values were kept and float32 is too coarse for them.
+    pub(super) fn coarse_rows(&self) -> Option<WideView<'_>> {
+        self.view().wide().filter(|rows| rows.is_coarse())
+    }
+
     /// The rows, if they were read as bits.
     pub(super) const fn bit_rows(&self) -> Option<&BitRows> {
         match &self.rows {
@@ -342,6 +348,7 @@ impl Input {
     ) -> Result<T, Failure> {
         match self.view() {
             RowsView::Dense(rows) => work(rows),
+            RowsView::Wide(rows) => work(rows.rounded()),
             RowsView::Narrow(rows) => work(self.widen(rows)?.view()),
             RowsView::Sparse(rows) => work(self.expand(rows)?.view()),
             RowsView::Bits(_) => Err(self.failure("the rows are neither dense nor sparse")),

@@ -5,9 +5,10 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::{
-    BitLayout, Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, fits_in_memory,
-    load_texts, load_with,
+    BitLayout, Dialect, LoadError, Loaded, Narrowing, ReadOptions, TextOptions, Texts, files_of,
+    fits_in_memory, load_texts, load_with,
 };
+use tensor_datasets::tasks::RowMetric;
 use tensor_datasets::{
     ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles_to_compare, text_warnings,
 };
@@ -60,6 +61,7 @@ pub(super) struct Loading<'a> {
     pub(super) matches_records: bool,
     pub(super) shingles: Option<NonZeroUsize>,
     pub(super) bits: Option<BitLayout>,
+    pub(super) narrowing: Narrowing,
     /// Where the vectors of the first file go, and the control of a bar that the caller shows.
     pub(super) plan: Option<(&'a VectorPlan, Option<&'a Control>)>,
 }
@@ -77,6 +79,7 @@ impl<'a> Loading<'a> {
             matches_records: true,
             shingles: None,
             bits: None,
+            narrowing: Narrowing::Checked,
             plan: None,
         }
     }
@@ -89,6 +92,7 @@ impl<'a> Loading<'a> {
             whole_numbers: !sets.split_numbers,
             shingles: sets.shingles,
             bits: sets.packed.then_some(BitLayout::Packed).or(unpacked),
+            narrowing: RowMetric::from(metric).narrowing(),
             ..self
         }
     }
@@ -97,6 +101,7 @@ impl<'a> Loading<'a> {
         let mut options = self.args.vectors.options();
         options.bits = self.bits;
         options.narrow = true;
+        options.narrowing = self.narrowing;
         options.dialect.more_paths = self.more_paths.to_vec();
         options
     }

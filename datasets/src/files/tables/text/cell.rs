@@ -71,7 +71,7 @@ impl Notation {
 #[inline]
 fn plain(text: &str) -> Option<Number> {
     let value: f64 = text.parse().ok()?;
-    // From 2^53 on f64 itself rounds integers, which would hide the error from the warning.
+    // From 2^53 on f64 itself rounds integers, which would hide that they lose digits.
     let exact = if value.abs() >= 9e15 { text.parse().ok().map(Number::Int) } else { None };
     Some(exact.unwrap_or(Number::Double(value)))
 }

@@ -82,6 +82,9 @@ fn dedupe(
     let Job { config, args, criteria, .. } = job;
     let mut steps = Steps { config, whole: None };
     let (mut input, limits) = load(job, &mut steps, explanation)?;
+    if args.metric.is_none() && input.texts().is_none() {
+        check_default_metric(&input)?;
+    }
     if let KeptRows::File(out) = &outputs.kept {
         copy::check_format(&input, out)?;
     }
@@ -118,6 +121,17 @@ fn dedupe(
     // The process is about to end, and one thread would free millions of texts one by one.
     std::mem::forget(input.texts.take());
     Ok(())
+}
+
+fn check_default_metric(input: &Input) -> Result<(), Failure> {
+    match tasks::why_metric_is_needed(input.columns.len()) {
+        Some(reason) => {
+            let remedy = "choose --metric l2 with the largest distance as --threshold, perhaps with --standardize, or \
+                          --metric cosine";
+            Err(Failure::new(Exit::Usage, format!("{}: {reason}; {remedy}", input.path.display())))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Reads the input, and says what its joins may use.

@@ -5,8 +5,8 @@ use std::num::NonZeroUsize;
 use std::time::Instant;
 
 use serde::Serialize;
-use tensor_datasets::files::Origin;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_datasets::files::{Narrowing, Origin};
 use tensor_datasets::tasks::{Batches, RowMetric};
 use tensor_kernels::searching::Probing;
 use tensor_kernels::{DenseView, IndexError, Kernels, Metric, Query, SearchStats};
@@ -126,6 +126,9 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     let (out, kernels) = (args.out.as_deref().map(open).transpose()?, device::open(config)?);
 
     args.differences.apply(&mut options);
+    if metric != Metric::L2 {
+        options.narrowing = Narrowing::Round;
+    }
     let like = (&*args.corpus, origin.columns());
     let loaded = read_same_columns(like, options, "--columns sets their order", |options| {
         read(config, path, &options)

@@ -2,9 +2,12 @@
 
 use std::path::Path;
 
-use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, write_matrix};
-use tensor_datasets::files::{Heading, Loaded, ReadOptions, load};
-use tensor_kernels::{Codebook, DenseView, Metric};
+use tensor_datasets::files::write::{
+    Cell, Column, ColumnType, FileFormat, TableWriter, write_matrix, write_wide_matrix,
+};
+use tensor_datasets::files::{Heading, Loaded, Narrowing, ReadOptions, Rows, load};
+use tensor_datasets::tasks::RowMetric;
+use tensor_kernels::{Codebook, DenseView, Metric, SparseMetric};
 
 use crate::commands::files::destination::Destination;
 use crate::commands::files::input::Input;
@@ -42,9 +45,29 @@ pub(super) fn write(out: &Destination, centroids: DenseView<'_>, input: &Input) 
     })
 }
 
-/// Centroids with the columns of the input, by name where both have names.
-pub(super) fn read(config: &Config, path: &Path, input: &Input, metric: Metric) -> Result<Codebook, Failure> {
+/// Writes centroids that f32 would not hold.
+pub(super) fn write_given(out: &Destination, centroids: &[f64], input: &Input) -> Result<(), Failure> {
+    let restore = |(at, &value): (usize, &f64)| {
+        input.scaling.as_ref().map_or(value, |scaling| scaling.restore(at % input.dim(), value))
+    };
+    let values = Vec::from_iter(centroids.iter().enumerate().map(restore));
+    out.write(|file| write_wide_matrix(file, out.format(), &values, input.dim(), &input.columns, None))
+}
+
+/// How rows and centroids are read for this metric.
+pub(super) fn narrowing(metric: Metric) -> Narrowing {
+    RowMetric::from(SparseMetric::from(metric)).narrowing()
+}
+
+/// Centroids with the columns of the input, by name where both have names: rounded, and as they were read.
+pub(super) fn read(
+    config: &Config,
+    path: &Path,
+    input: &Input,
+    metric: Metric,
+) -> Result<(Codebook, Rows), Failure> {
     let mut options = ReadOptions::default();
+    options.narrowing = narrowing(metric);
     options.scaling.clone_from(&input.scaling);
     let loaded =
         read_same_columns((&input.path, &input.columns), options, "--columns sets their order", |options| {
@@ -64,12 +87,14 @@ pub(super) fn read(config: &Config, path: &Path, input: &Input, metric: Metric) 
             format_args!("{path}: the centroids have no column names and are matched by position"),
         );
     }
-    Ok(Codebook::new(metric, rows, dim, values)?)
+    Ok((Codebook::new(metric, rows, dim, values)?, loaded.rows))
 }
 
 /// One weight for each row of the file. Those of skipped rows are left out.
 pub(super) fn read_weights(config: &Config, path: &Path, input: &Input) -> Result<Vec<f32>, Failure> {
-    let (values, rows, dim) = values_of(config, path, &load(path, &ReadOptions::default())?)?;
+    let mut options = ReadOptions::default();
+    options.narrowing = Narrowing::Round;
+    let (values, rows, dim) = values_of(config, path, &load(path, &options)?)?;
     if values.len() != input.rows_in_file() || rows.min(dim) > 1 {
         let (path, expected) = (path.display(), counted(input.rows_in_file() as u64, "weight"));
         return Err(input.failure(format_args!("needs a column of {expected}, but {path} is {rows} x {dim}")));

@@ -17,7 +17,7 @@ use tensor_kernels::{KMeans, KMeansRows};
 pub(super) use self::args::KMeansArgs;
 use self::args::{KMeansMetric, Method};
 use self::report::Clusters;
-use self::training::Training;
+use self::training::{Trained, Training};
 use super::destination::Destination;
 use super::input::Input;
 use super::loading::Loading;
@@ -98,11 +98,14 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     Destination::check_distinct(out.as_ref(), centroids.as_ref())?;
     let report = args.report.as_deref().map(|path| Destination::report(path, &inputs)).transpose()?;
 
+    let default_metric = if args.input.reads_words() { KMeansMetric::Cosine } else { KMeansMetric::L2 };
+    let metric = args.metric.unwrap_or(default_metric);
     // Whole numbers tell rows apart, not topics, and would change the clusters of a seed.
     let (input, _) = Loading {
         terms: Terms::Words,
         whole_numbers: false,
         matches_records: false,
+        narrowing: centroids::narrowing(metric.into()),
         ..Loading::new(&args.input, &args.file, &[])
     }
     .load(config)?;
@@ -111,7 +114,6 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     }
 
     let has_names = input.texts().is_some();
-    let metric = args.metric.unwrap_or(if has_names { KMeansMetric::Cosine } else { KMeansMetric::L2 });
     let columns = 3 + usize::from(has_names);
     let side = Side { column: 0, names: ["id", "text"], input: &input };
     let mut results = Results::new(config, out, &COLUMNS[..columns], &[side], &args.keep)?;
@@ -121,8 +123,7 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     }
     let rows = rows_of(&input)?;
     let training = Training { config, args, input: &input, rows, metric: metric.into() };
-    let clustering = training.run(&kernels)?;
-    let distances = clustering.distances(&kernels, rows)?;
+    let Trained { clustering, given_centroids, distances } = training.run(&kernels)?;
     let Clustering { kmeans, lloyd, .. } = clustering;
 
     let KMeans { codebook, assignments, iterations: rounds, inertia, converged } = kmeans;
@@ -135,7 +136,10 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     }
 
     if let Some(out) = centroids {
-        centroids::write(&out, codebook.view(), &input)?;
+        match &given_centroids {
+            Some(given) => centroids::write_given(&out, given, &input)?,
+            None => centroids::write(&out, codebook.view(), &input)?,
+        }
         results.commit_last(out)?;
     }
     if let Some(report) = report {

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroUsize;
 
-use tensor_datasets::tasks::{self, Clustering};
+use tensor_datasets::tasks::{self, Clustering, GivenClustering, RowsView};
 use tensor_kernels::clustering::LloydReason;
 use tensor_kernels::{
     Codebook, Control, KMeansFitOptions, KMeansInit, KMeansRows, Kernels, LocalKMeansOptions, Metric,
@@ -32,8 +32,15 @@ pub(super) struct Training<'a> {
     pub(super) metric: Metric,
 }
 
+pub(super) struct Trained {
+    pub(super) clustering: Clustering,
+    /// The centroids, where f32 would not hold them.
+    pub(super) given_centroids: Option<Vec<f64>>,
+    pub(super) distances: Vec<f64>,
+}
+
 impl Training<'_> {
-    pub(super) fn run(&self, kernels: &Kernels) -> Result<Clustering, Failure> {
+    pub(super) fn run(&self, kernels: &Kernels) -> Result<Trained, Failure> {
         let Self { config, args, input, metric, .. } = *self;
         if metric == Metric::Cosine {
             input.warn_of_zero_rows(config);
@@ -41,7 +48,7 @@ impl Training<'_> {
         let given = args.given().map(|path| centroids::read(config, path, input, metric)).transpose()?;
         let weights =
             args.weights.as_deref().map(|path| centroids::read_weights(config, path, input)).transpose()?;
-        let options = self.options(given.as_ref(), weights.as_deref())?;
+        let options = self.options(given.as_ref().map(|(rounded, _)| rounded), weights.as_deref())?;
 
         // Lloyd's method can take hours, so what the shape decides is said before it starts.
         let foreseen = LloydReason::of_shape(self.rows, &options);
@@ -50,12 +57,12 @@ impl Training<'_> {
             (None, None) => self.suggest_local_if_long(&options),
             _ => {}
         }
-        let trained = self.call(kernels, &options)?;
-        if let (None, Some(reason)) = (foreseen, trained.lloyd) {
+        let trained = self.call(kernels, &options, given.as_ref().map(|(_, rows)| rows.into()))?;
+        if let (None, Some(reason)) = (foreseen, trained.clustering.lloyd) {
             self.warn_of_lloyd(reason);
         }
 
-        let clusters = trained.kmeans.codebook.len();
+        let clusters = trained.clustering.kmeans.codebook.len();
         if clusters == 0 {
             return Err(input.failure("all vectors are zero, so they cannot be clustered by cosine"));
         }
@@ -118,7 +125,12 @@ impl Training<'_> {
         self.input.add_warnings(self.config, [warning]);
     }
 
-    fn call(&self, kernels: &Kernels, options: &KMeansFitOptions<'_>) -> Result<Clustering, Failure> {
+    fn call(
+        &self,
+        kernels: &Kernels,
+        options: &KMeansFitOptions<'_>,
+        first: Option<RowsView<'_>>,
+    ) -> Result<Trained, Failure> {
         let mut local = LocalKMeansOptions::default();
         local.full_round = !self.args.no_full_round;
         local.exact_labels = !self.args.no_exact_labels;
@@ -126,10 +138,22 @@ impl Training<'_> {
 
         let control = Control::new();
         let progress = Progress::without_time_left(self.config, "k-means", &control);
-        let clustering = tasks::kmeans(&kernels.with_control(&control), self.rows, options, local)?;
+        let watched = kernels.with_control(&control);
+        let trained = match tasks::kmeans_as_given(&watched, self.input.view(), first, options, local)? {
+            Some(GivenClustering { clustering, centroids, distances, .. }) => {
+                Trained { clustering, given_centroids: Some(centroids), distances }
+            }
+            None => {
+                let clustering = tasks::kmeans(&watched, self.rows, options, local)?;
+                let has_clusters = !clustering.kmeans.codebook.is_empty();
+                let distances =
+                    if has_clusters { clustering.distances(kernels, self.rows)? } else { Vec::new() };
+                Trained { clustering, given_centroids: None, distances }
+            }
+        };
         drop(progress);
 
-        notice::detail(self.config, format_args!("k-means ran on {}", clustering.info));
-        Ok(clustering)
+        notice::detail(self.config, format_args!("k-means ran on {}", trained.clustering.info));
+        Ok(trained)
     }
 }
