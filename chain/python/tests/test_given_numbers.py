@@ -3,6 +3,7 @@
 import pickle
 import subprocess
 
+import dask.array as da
 import numpy as np
 import pandas as pd
 import pytest
@@ -14,6 +15,7 @@ from scipy.spatial.distance import cdist
 from tables import run
 
 import tensorchain as tc
+import tensorchain.dask
 from tensorchain.sklearn import DBSCAN, KMeans, NearestNeighbors
 
 pytestmark = pytest.mark.filterwarnings("error")
@@ -129,6 +131,29 @@ def test_files_and_commands_keep_the_given_values(points, tmp_path):
     assert nearest.max() < 50 * radius
     for name in "found.csv", "again.csv":
         np.testing.assert_allclose(pd.read_csv(tmp_path / name)["distance"], nearest, rtol=1e-9)
+
+
+def test_dask_gives_the_answers_of_one_process(points, tmp_path):
+    rows, radius = points
+    rows = np.random.default_rng(0).permutation(rows)
+    array = da.from_array(rows, chunks=(250, -1))
+    np.testing.assert_equal(tc.dask.search(array, rows[:40], 3, "l2"), tc.search(rows, rows[:40], 3, "l2"))
+    found = tc.dask.pairs(array, threshold=radius, metric="l2")
+    assert np.column_stack(found.tocoo().coords).tolist() == close_pairs(rows, radius)
+
+    pd.DataFrame(rows).add_prefix("x").to_parquet(tmp_path / "a.parquet")
+    for source in array, tmp_path / "a.parquet":
+        np.testing.assert_equal(tc.dask.dedupe(source, radius, metric="l2"), tc.dedupe(rows, radius, metric="l2"))
+
+    found, expected = tc.dask.kmeans(array, 2, init=rows[:2]), tc.kmeans(rows, 2, init=rows[:2])
+    np.testing.assert_array_equal(found.labels, expected.labels)
+    np.testing.assert_allclose(found.centers, expected.centers, rtol=0, atol=np.ptp(rows, axis=0).max() / 1e7)
+
+
+def test_dask_refuses_clusters_that_no_offset_resolves():
+    times = 1.7e12 + np.array([[0], [1], [3e10], [3e10 + 1]])
+    with pytest.raises(ValueError, match="too tight for float32"):
+        tc.dask.kmeans(da.from_array(times, chunks=(2, 1)), 2)
 
 
 def test_what_cannot_keep_the_values_refuses_them(points, tmp_path):

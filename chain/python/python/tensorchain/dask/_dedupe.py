@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 from dask.delayed import delayed
 from numpy.typing import NDArray
+from scipy.sparse import csr_array
 
 from .. import _inputs, _native
 from .._engine import engine
@@ -19,6 +20,7 @@ from .._matching import Deduplicated
 from .._progress import Progress, Report, reporting
 from .._recall import attach_report, recall_target
 from ._compute import compute
+from ._pairs import pairs_of_partitions
 from ._parquet import as_paths, parquet_partitions
 from ._partitions import partitions_of, vector_columns
 from ._stored import RowList, StoredRows, computed_once
@@ -40,7 +42,7 @@ def dedupe(
 
     The vectors stay on the workers. This process needs about 250 bytes for each row, and 80 for each pair. Each
     block is computed once. A cluster persists it, and spills it if memory is short; a local scheduler saves it in Dask's
-    ``temporary-directory``.
+    ``temporary-directory``. Rows that need float64, such as coordinates, are joined exactly, as by `pairs`.
 
     Args:
         rows: A Dask array, frame or column of lists; or Parquet files, folders or patterns that all workers can read.
@@ -64,18 +66,54 @@ def dedupe(
 
     with reporting(progress, "dedupe") as report:
         if paths:
-            partitions = parquet_partitions(paths, column)
+            partitions = parquet_partitions(paths, column, metric)
         else:
-            partitions = partitions_of("rows", vector_columns("rows", rows, scheduler), scheduler)
+            partitions = partitions_of("rows", vector_columns("rows", rows, scheduler), metric, scheduler)
+        reached: tuple[float, str | None] | None
         with computed_once(partitions, scheduler) as stored:
-            table = Table(stored, criteria, threads, scheduler, report)
-            removed, kept, scores, reached = _native.duplicates_in_store(pool, table, criteria, target)
+            if _needs_given_values(stored, threshold, scheduler):
+                options = {"threshold": threshold, "metric": metric, "threads": threads}
+                removed, kept, scores = _later_rows(
+                    pairs_of_partitions(stored.partitions, None, options, scheduler, report)
+                )
+                reached = None if target is None else (1.0, "the distances need more digits than float32 has")
+            else:
+                table = Table(stored, criteria, threads, scheduler, report)
+                removed, kept, scores, reached = _native.duplicates_in_store(pool, table, criteria, target)
 
-    keep = np.ones(table.shape[0], bool)
+    keep = np.ones(stored.shape[0], bool)
     keep[removed] = False
     result = Deduplicated(keep, removed, kept, scores)
     attach_report(result, reached)
     return result
+
+
+def _needs_given_values(stored: StoredRows, threshold: float, scheduler: Any) -> bool:
+    """The passes of the native module see only rounded values."""
+    if not stored.has_given_values:
+        return False
+    tasks = [delayed(_least_rounded_distance)(part.block) for part in stored.partitions]
+    return bool(threshold < 2 * max(compute(tasks, scheduler, None)))
+
+
+def _least_rounded_distance(block: NDArray[Any]) -> float:
+    return _native.least_rounded_distance(_inputs.as_rows("rows", block, narrow=True, wide=True))
+
+
+def _later_rows(pairs: csr_array) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64]]:
+    """The rows that are paired with an earlier row that stays, the first such row, and their score."""
+    kept = np.full(pairs.shape[0], -1, np.int64)
+    scores = np.zeros(pairs.shape[0])
+    for row in np.flatnonzero(np.diff(pairs.indptr)).tolist():
+        if kept[row] < 0:
+            span = slice(pairs.indptr[row], pairs.indptr[row + 1])
+            is_open = kept[pairs.indices[span]] < 0
+            dropped = pairs.indices[span][is_open]
+            kept[dropped] = row
+            scores[dropped] = pairs.data[span][is_open]
+
+    removed = np.flatnonzero(kept >= 0)
+    return removed, kept[removed], scores[removed]
 
 
 class Table:

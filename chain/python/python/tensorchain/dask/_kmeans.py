@@ -66,7 +66,7 @@ def kmeans(
 
     with reporting(progress, "kmeans") as report:
         X = vector_columns("X", X, scheduler)
-        partitions = partitions_of("X", X, scheduler)
+        partitions = partitions_of("X", X, metric, scheduler)
         rows = partitions[-1].span.stop
         k = _kmeans.check_k(k, rows)
         if is_dask_collection(weights):
@@ -80,10 +80,12 @@ def kmeans(
         settled_movement = tolerance * _lloyd.variance(passes) if tolerance > 0 else -math.inf
         training = _Training(passes, k, weights, max_iter, settled_movement)
         if given is not None:
-            return training.from_centers(_for_metric(given.values, metric, threads), report)
-
-        reports = [part(report, run / len(seeds), (run + 1) / len(seeds)) for run in range(len(seeds))]
-        return min(map(training.from_sample, seeds, reports), key=lambda result: result.inertia)
+            first = passes.offset.subtract(given.values if given.given is None else given.given)
+            best = training.from_centers(_for_metric(first, metric, threads), report)
+        else:
+            reports = [part(report, run / len(seeds), (run + 1) / len(seeds)) for run in range(len(seeds))]
+            best = min(map(training.from_sample, seeds, reports), key=lambda result: result.inertia)
+        return passes.offset.restore(best, rows if weights is None else float(weights.sum()))
 
 
 def _for_metric(centers: Matrix, metric: str, threads: int | None) -> Centers:

@@ -39,7 +39,7 @@ def as_paths(rows: object) -> list[str]:
     return paths if len(paths) == len(listed) else []
 
 
-def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
+def parquet_partitions(paths: list[str], column: str | None, metric: str) -> list[Partition]:
     """Reads only footers. The files are those that the commands read, in the same order."""
     try:
         import pyarrow.parquet
@@ -64,7 +64,7 @@ def parquet_partitions(paths: list[str], column: str | None) -> list[Partition]:
             raise ValueError(f"rows: {file} has no column {min(missing)!r}; all files must have the same columns")
         for groups in _blocks(footer):
             rows = sum(footer.row_group(group).num_rows for group in groups)
-            block = delayed(_read_block)(os.path.abspath(file), groups, source, start, rows)
+            block = delayed(_read_block)(os.path.abspath(file), groups, source, metric, start, rows)
             partitions.append(Partition(start, rows, block))
             start += rows
 
@@ -109,7 +109,7 @@ def _blocks(footer: Any) -> list[list[int]]:
     return blocks
 
 
-def _read_block(file: str, groups: list[int], source: _Source, start: int, rows: int) -> _inputs.Matrix:
+def _read_block(file: str, groups: list[int], source: _Source, metric: str, start: int, rows: int) -> _inputs.Matrix:
     block: Any = None
     filled = 0
     for batch in _batches(file, groups, source.roots, _DECODED_ROWS):
@@ -117,11 +117,13 @@ def _read_block(file: str, groups: list[int], source: _Source, start: int, rows:
         # PyArrow takes a name for a path, and may add a struct that has such a field.
         table = _native.read_arrow(name, batch.select(source.roots), True)
         table = table if source.column is None else table.choose(source.column)[0]
-        vectors = convert_chunk(name, _arrow.to_numpy(table), len(batch))
+        vectors = convert_chunk(name, _arrow.to_numpy(table), metric, len(batch))
         if block is None:
             block = np.empty((rows, vectors.shape[1]), vectors.dtype)
         if vectors.shape[1] != block.shape[1]:
             raise ValueError(f"{name}: got {vectors.shape[1]} numbers in a row, expected {block.shape[1]}")
+        if vectors.itemsize > block.itemsize:
+            block = np.concatenate([block[:filled], np.empty((rows - filled, block.shape[1]), vectors.dtype)])
         block[filled : filled + len(vectors)] = vectors
         filled += len(vectors)
 

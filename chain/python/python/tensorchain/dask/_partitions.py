@@ -74,14 +74,19 @@ def check_order(name: str, collection: Any) -> None:
         )
 
 
-def partitions_of(name: str, data: _inputs.Matrix, scheduler: Any, *, vector: bool = False) -> list[Partition]:
-    """The blocks of whole rows of a Dask array or frame. Anything else is one block."""
+def partitions_of(
+    name: str, data: _inputs.Matrix, metric: str, scheduler: Any, *, vector: bool = False
+) -> list[Partition]:
+    """The blocks of whole rows of a Dask array or frame. Anything else is one block.
+
+    A block is float64 if its scores by `metric` may depend on the digits that float32 lacks.
+    """
     if hasattr(data, "to_dask_array"):
         data = _frame_to_array(name, data, scheduler)
     elif isinstance(data, dask.array.Array):
         check_order(name, data)
     if not isinstance(data, dask.array.Array):
-        block = _convert(name, data, vector)
+        block = _convert(name, data, metric, vector)
         return [Partition(0, block.shape[0], delayed(block), block)]
 
     column = data[:, 0] if data.ndim == 2 and data.shape[1] == 1 else data
@@ -100,7 +105,7 @@ def partitions_of(name: str, data: _inputs.Matrix, scheduler: Any, *, vector: bo
     sizes = data.chunks[0]
     starts = itertools.accumulate(sizes, initial=0)
     return [
-        Partition(start, rows, delayed(convert_chunk)(f"{name}[{start}:{start + rows}]", block, rows))
+        Partition(start, rows, delayed(convert_chunk)(f"{name}[{start}:{start + rows}]", block, metric, rows))
         for start, rows, block in zip(starts, sizes, data.to_delayed().ravel(), strict=False)
         # An empty list column has no dimension.
         if rows or not is_list_column
@@ -146,24 +151,27 @@ def _holds_lists(column: Any, scheduler: Any) -> bool:
     return np.ndim(column[:1].compute(scheduler=scheduler)[0]) == 1
 
 
-def convert_chunk(name: str, block: _inputs.Matrix, rows: int) -> _inputs.Matrix:
+def convert_chunk(name: str, block: _inputs.Matrix, metric: str, rows: int) -> _inputs.Matrix:
     """Dask trusts the declared size of a chunk, and the ids of all later rows depend on it."""
-    block = _convert(name, block, vector=False)
+    block = _convert(name, block, metric, vector=False)
     if block.shape[0] != rows:
         raise ValueError(f"{name}: got {block.shape[0]} rows, expected {rows} as Dask has declared for this partition")
     return block
 
 
-def _convert(name: str, block: _inputs.Matrix, vector: bool) -> _inputs.Matrix:
+def _convert(name: str, block: _inputs.Matrix, metric: str, vector: bool) -> _inputs.Matrix:
     """Rows that can be indexed. They are checked here, where an error can still name the partition."""
     # Codes would be indexed without their scales.
-    rows = _inputs.as_rows(name, block, narrow=not isinstance(block, _inputs.Int8Rows), vector=vector)
+    rows = _inputs.as_rows(
+        name, block, narrow=not isinstance(block, _inputs.Int8Rows), vector=vector, wide=metric == "l2"
+    )
     if isinstance(rows.values, tuple):
         offsets, columns, values = rows.values
         block = scipy.sparse.csr_array((values, columns, offsets), shape=(rows.rows, rows.dim))
         bad = np.searchsorted(offsets, np.flatnonzero(~np.isfinite(values)), "right") - 1
     else:
-        block, bad = rows.values, np.flatnonzero(~np.isfinite(rows.values).all(axis=1))
+        block = rows.values if rows.given is None else rows.given
+        bad = np.flatnonzero(~np.isfinite(rows.values).all(axis=1))
     if len(bad):
         raise ValueError(f"{name}: row {bad[0]}: got NaN or infinity, expected finite numbers")
     return block

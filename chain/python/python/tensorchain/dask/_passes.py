@@ -24,6 +24,7 @@ from .._engine import engine
 from .._inputs import Matrix, as_dense, as_rows
 from .._progress import Report
 from ._compute import compute
+from ._offset import Offset, sample_of
 from ._partitions import Partition, stack, take
 
 Centers: TypeAlias = NDArray[np.float32]
@@ -46,10 +47,11 @@ class Tasks:
     def squared_norms(self, block: Matrix) -> NDArray[np.float64]:
         return _native.kmeans_squared_norms(as_rows("X", block, narrow=True), self.metric)
 
-    def survey(self, block: Matrix) -> tuple[int, NDArray[np.bool_]]:
-        """The number of columns, and which rows lack a direction that the metric needs."""
+    def survey(self, block: Matrix) -> tuple[int, NDArray[np.bool_], NDArray[np.float64] | None]:
+        """The number of columns, which rows lack a direction that the metric needs, and a sample for the offset."""
         rows, dim = block.shape
-        return dim, self.squared_norms(block) == 0 if self.metric == "cosine" else np.zeros(rows, bool)
+        is_zero = self.squared_norms(block) == 0 if self.metric == "cosine" else np.zeros(rows, bool)
+        return dim, is_zero, sample_of(block)
 
     def labels(self, block: Matrix, centers: Centers) -> Labels:
         rows = as_rows("X", block, narrow=True)
@@ -83,6 +85,7 @@ class Passes:
     """The rows as the client sees them. Each method computes one graph.
 
     Attributes:
+        offset: What has been subtracted from the rows, and so from all centres.
         is_zero: The rows without a direction, if the metric needs one.
         is_trained: The other rows of positive weight. Only they move centres.
         weights: Each row's weight in the means. None if all are 1.
@@ -99,10 +102,16 @@ class Passes:
         self._repeat_fraction = _progress.part(report, 0, 0)
         self.metric = tasks.metric
 
-        dims, zeros = zip(*self._compute(self._each(tasks.survey)), strict=True)
+        dims, zeros, samples = zip(*self._compute(self._each(tasks.survey)), strict=True)
         if len(set(dims)) > 1:
             raise ValueError(f"X: got partitions of {min(dims)} and {max(dims)} columns, expected the same in all")
         self.dim: int = dims[0]
+
+        self.offset = Offset()
+        if given := [sample for sample in samples if sample is not None]:
+            self.offset = Offset.of(given)
+            self._partitions = list(map(self.offset.shifted, self._partitions))
+
         self.is_zero: NDArray[np.bool_] = np.concatenate(zeros)
         self.is_trained = ~self.is_zero if weights is None else ~self.is_zero & (weights > 0)
         if not self.is_trained.any():

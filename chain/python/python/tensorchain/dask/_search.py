@@ -52,8 +52,8 @@ def search(
         corpus, queries = _frames.read_each(corpus=corpus, queries=queries)
         corpus = vector_columns("corpus", corpus, scheduler)
         queries = vector_columns("queries", queries, scheduler, _frames.column_names(corpus))
-        partitions = partitions_of("corpus", corpus, scheduler)
-        blocks = partitions_of("queries", queries, scheduler, vector=True)
+        partitions = partitions_of("corpus", corpus, metric, scheduler)
+        blocks = partitions_of("queries", queries, metric, scheduler, vector=True)
         count = blocks[-1].span.stop
         _native.check_bytes(count * k * _BYTES_PER_RESULT, "the results")
 

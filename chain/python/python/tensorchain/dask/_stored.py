@@ -45,6 +45,7 @@ class StoredRows:
             if own_dim != dim:
                 raise ValueError(f"rows: row {part.start} has {own_dim} numbers, but the rows before it have {dim}")
         self.shape = (sum(part.rows for part in partitions), dim)
+        self.has_given_values = any(value_bytes == 8 for _, value_bytes in layouts)
         row_bytes = dim * max((value_bytes for _, value_bytes in layouts), default=1)
         self.batch_rows = max(1, _batch_bytes(client) // row_bytes)
 

@@ -138,11 +138,10 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
 
     def predict(self, X: Matrix) -> NDArray[np.int32]:
         """Returns the nearest centroid of each row."""
+        check_is_fitted(self)
         # Only the general search runs on a GPU, or takes centroids that float32 does not hold.
-        if (
-            str(self.device).startswith("gpu")
-            or (self.cluster_centers_.astype(np.float32) != self.cluster_centers_).any()
-        ):
+        needs_float64 = (self.cluster_centers_.astype(np.float32) != self.cluster_centers_).any()
+        if needs_float64 or str(self.device).startswith("gpu"):
             return self._nearest(X)[0][:, 0].astype(np.int32)
         rows = as_rows("X", self._rows(X), narrow=True)
         centers = as_dense("cluster_centers_", self.cluster_centers_)
