@@ -27,6 +27,9 @@ pub use samples::{
     Format, Name, OpenError, Package, PackageFile, Provenance, Rate, Sha256, Source, SourcesError, State,
     UnknownName, fetch, generate, open, open_mapped,
 };
-pub use text::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, tfidf};
 #[doc(hidden)]
-pub use text::{Vectorizer, shingles_to_compare, warnings as text_warnings};
+pub use text::{
+    DEFAULT_SHINGLE_WORDS, LONG_TEXT_CHARS, TextTable, Vectorizer, shingles_to_compare,
+    warnings as text_warnings,
+};
+pub use text::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, tfidf};

@@ -21,7 +21,8 @@ pub struct Segment {
     pub first_row: u32,
     /// The number of items.
     pub len: usize,
-    offset: u64,
+    /// In bytes.
+    pub offset: u64,
 }
 
 impl ScratchFile {

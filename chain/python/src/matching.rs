@@ -1,14 +1,16 @@
 //! Matches between lists of texts, and the duplicates and groups among rows.
 
+use std::num::NonZeroUsize;
+
 use numpy::IntoPyArray;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::tasks::{
-    self, Block, DuplicateOptions, Linkage, Links, Outcome, PairOptions, RowMetric, SearchOptions, Tables,
-    blocks,
+    self, Block, ComparedTexts, DuplicateOptions, FoundDuplicates, Linkage, Links, Outcome, PairOptions,
+    RowMetric, RowsView, SearchOptions, Tables, blocks,
 };
-use tensor_datasets::text_warnings;
-use tensor_kernels::{Kernels, ScoredPair, Threshold};
+use tensor_datasets::{ShingleOptions, TextTable};
+use tensor_kernels::{Kernels, ScoredPair, Threads, Threshold};
 use tensor_tools::resources::limits_of_mapped;
 
 use crate::engine::Engine;
@@ -17,7 +19,7 @@ use crate::frontend::{PythonFrontend, too_large};
 use crate::memory::append;
 use crate::recall::{PyReport, PyTarget};
 use crate::rows::{PyRows, Rows, Table};
-use crate::texts::Array;
+use crate::texts::{Array, text_work};
 
 /// Characters of a label in a report.
 const LABEL_CHARS: usize = 300;
@@ -145,7 +147,6 @@ pub(crate) struct DedupeOptions {
     target: Option<PyTarget>,
     /// Whether the rows are left in a file.
     is_mapped: bool,
-    has_shingles: bool,
 }
 
 impl DedupeOptions {
@@ -162,8 +163,45 @@ impl DedupeOptions {
     }
 }
 
-/// The duplicates among rows with equal `keys`. There is a report if there are `labels`, which may be empty. The
-/// warnings are about the cells of `text_columns`, if there are any.
+/// `_compared.ComparedTexts`.
+#[derive(FromPyObject)]
+pub(crate) struct PyTexts {
+    cells: Vec<PyBackedStr>,
+    width: usize,
+    is_long: Vec<bool>,
+    shingles: NonZeroUsize,
+    shingle_metric: String,
+    fold_accents: bool,
+    split_numbers: bool,
+}
+
+impl PyTexts {
+    fn duplicates(
+        &self,
+        kernels: &Kernels,
+        terms: RowsView<'_>,
+        blocks: &[Block],
+        options: &DuplicateOptions,
+    ) -> Result<FoundDuplicates> {
+        let cells = Vec::from_iter(self.cells.iter().map(|cell| &**cell));
+        let mut shingles = ShingleOptions::new(self.shingles);
+        shingles.fold_accents = self.fold_accents;
+        shingles.threads = Threads::from_count(kernels.threads());
+
+        let texts = ComparedTexts {
+            table: TextTable::new(&cells, self.width),
+            is_long: &self.is_long,
+            terms,
+            whole_numbers: !self.split_numbers,
+            shingles,
+            shingle_metric: self.shingle_metric.parse().map_err(Error::value)?,
+        };
+        tasks::text_duplicates(kernels, &PythonFrontend, texts, blocks, options)
+    }
+}
+
+/// The duplicates among rows with equal `keys`. There is a report if there are `labels`, which may be empty. With
+/// `texts`, the rows are their terms.
 #[pyfunction]
 pub(crate) fn duplicates<'py>(
     py: Python<'py>,
@@ -172,13 +210,14 @@ pub(crate) fn duplicates<'py>(
     options: DedupeOptions,
     keys: Option<Vec<PyBackedStr>>,
     labels: Option<Vec<PyBackedStr>>,
-    text_columns: Vec<Vec<PyBackedStr>>,
+    texts: Option<PyTexts>,
 ) -> Result<Removed<'py>> {
     let rows = rows.borrow()?;
     let task_options = options.of_task()?;
     let PairOptions { metric, threshold, .. } = task_options.pairs;
 
-    let work = rows.work_with(&rows);
+    let work =
+        rows.work_with(&rows).saturating_add(texts.as_ref().map_or(0, |texts| text_work(&texts.cells)));
     let (removed, kept, scores, page, warnings, recall) = engine.run_any(py, work, |kernels| {
         let table = rows.table()?;
         let rows = table.view();
@@ -186,22 +225,19 @@ pub(crate) fn duplicates<'py>(
 
         let (limits, warning) =
             if options.is_mapped { limits_of_mapped(rows, engine.threads()) } else { Default::default() };
-        let result =
-            tasks::duplicates_within(kernels, &PythonFrontend, rows, Some(&blocks), &task_options, &limits)?;
-        let found = result.nearest.unwrap_or(result.duplicates);
-
-        let cells = |row: usize| Vec::from_iter(text_columns.iter().map(|column| &*column[row]));
-        let mut warnings = Vec::new();
-        if !options.has_shingles {
-            warnings = text_warnings::of_dropped_rows(found.removed(), cells, engine.threads());
-        }
-        warnings.extend(warning);
-
-        let of_passage = || {
-            text_columns.first()?;
-            found.shared_passage_warning(rows, &|row| cells(row).join(" | "))
+        let result = match &texts {
+            Some(texts) => texts.duplicates(kernels, rows, &blocks, &task_options)?,
+            None => tasks::duplicates_within(
+                kernels,
+                &PythonFrontend,
+                rows,
+                Some(&blocks),
+                &task_options,
+                &limits,
+            )?,
         };
-        warnings.extend(of_passage());
+        let found = result.nearest.unwrap_or(result.duplicates);
+        let warnings = Vec::from_iter(warning);
 
         let (removed, kept): (Vec<i64>, Vec<i64>) =
             found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();

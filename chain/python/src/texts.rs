@@ -8,7 +8,9 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::files::Gaps;
 use tensor_datasets::tasks::{UnmatchedKeys, blocks};
-use tensor_datasets::{ShingleOptions, TermOptions, Terms, TextRows, shingles_to_compare, text_warnings};
+use tensor_datasets::{
+    ShingleOptions, TermOptions, Terms, TextRows, TextTable, shingles_to_compare, text_warnings,
+};
 use tensor_kernels::{Control, SparseBatch};
 
 use crate::engine::{Engine, control_of};
@@ -143,6 +145,12 @@ pub(crate) fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {
         PyArray1::from_slice(py, rows.indices()),
         PyArray1::from_slice(py, rows.values()),
     )
+}
+
+/// For each row of `width` cells, whether shingles suit it better than terms.
+#[pyfunction]
+pub(crate) fn long_texts(cells: Vec<PyBackedStr>, width: usize) -> Vec<bool> {
+    TextTable::new(&Vec::from_iter(cells.iter().map(|cell| &**cell)), width).long_rows()
 }
 
 /// The rows that must be in no pair, and the warnings about them. Each row has `width` cells.

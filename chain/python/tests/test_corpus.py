@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import pytest
-from corpora import COPIES, RECORDS, as_lines, chat, dedupe, random_text, read_folder, shard_contents, write_corpus
+from corpora import COPIES, RECORDS, as_lines, dedupe, random_text, read_folder, shard_contents, write_corpus
 from nodes import TOOLS
 
 import tensorchain as tc
@@ -195,16 +195,12 @@ def test_the_examples_of_the_guide_find_the_copies_and_a_question_inside_a_long_
         lines = as_lines([{"body": document} for document in documents[2 * shard : 2 * shard + 2]])
         Path(f"train/{shard}.jsonl.gz").write_bytes(gzip.compress(lines))
 
-    chats = [chat(question) for question in ["Where?", "When?", "where", "Who?"]]
-    Path("chats.jsonl").write_bytes(as_lines(chats))
-
     guide = GUIDE.read_text("utf-8")
     script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.DOTALL))
     subprocess.run(["sh", "-ec", script.replace("tensor-tools", shlex.join(TOOLS))], check=True)
     subprocess.run([sys.executable, "-c", "".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL))], check=True)
 
     assert read_folder("clean") == read_folder("unique") == CLEAN
-    assert Path("distinct.jsonl").read_bytes() == Path("varied.jsonl").read_bytes() == as_lines(chats[:2] + chats[3:])
     assert pd.read_csv("leaks.csv")[["left", "right", "score"]].to_numpy().tolist() == [[1, 0, 33], [2, 0, 5]]
     assert read_folder("filtered") == {
         "0.jsonl.gz": as_lines([{"body": documents[0]}]),

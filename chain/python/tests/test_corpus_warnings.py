@@ -5,13 +5,11 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from corpora import FLAGS, RECORDS, as_lines, chat, write_corpus
+from corpora import FLAGS, RECORDS, as_lines, write_corpus
 from tables import run
 
 import tensorchain as tc
 
-CHATS = [chat(f"Is book{number} in?") for number in range(30)]
-SHARED_PASSAGE = r'29 of the 30 rows are dropped for row 0 .* row 1 has "book1 .* "book0 .* threshold 1'
 DELIVERY = (
     "Orders leave our warehouse on the next working day. You may send back anything unused within a month, and we mend "
     "every fault at no cost for two years."
@@ -27,21 +25,6 @@ PRODUCTS = pd.DataFrame(
 @pytest.fixture(autouse=True)
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-
-
-@pytest.mark.parametrize("flags", ["--shingles 5", "--shingles 5 --removed-nearest", "--shingles 5 --chains", ""])
-def test_different_chats_that_are_dropped_for_their_system_prompt_get_a_warning(flags: str) -> None:
-    Path("a.jsonl").write_bytes(as_lines(CHATS))
-    answer = run(".", f"dedupe a.jsonl --text messages --threshold 0.8 {flags} --out b.jsonl")
-    assert re.search(SHARED_PASSAGE, "\n".join(answer["warnings"]))
-
-
-def test_python_warns_of_a_system_prompt() -> None:
-    Path("a.jsonl").write_bytes(as_lines(CHATS))
-    with pytest.warns(UserWarning, match=SHARED_PASSAGE):
-        tc.dedupe_files("a.jsonl", 0.8, text="messages")
-    with pytest.warns(UserWarning, match=SHARED_PASSAGE):
-        tc.dedupe(pd.DataFrame(CHATS)["messages"], 0.8, shingles=5)
 
 
 @pytest.mark.parametrize("mode", ["", "--removed-nearest"])

@@ -31,7 +31,7 @@ def scores(folder: Path, arguments: str) -> list[float]:
         (LINES + HALF_AN_EMOJI, LINES),
         (CHAT, CHAT),
         (CHAT[0], CHAT[0]),
-        ([LINES], LINES),
+        ([LINES], [LINES]),
     ],
     ids=["chinese", "lines", "chat", "object", "list"],
 )

@@ -17,7 +17,7 @@ import tensorchain as tc
 
 
 def record(question: int, answer: int) -> dict[str, Any]:
-    contents = [f'{random_text(question, 20)}\n"caf\u00e9"', f"{random_text(answer, 5)}\tC:\\new"]
+    contents = [f'{random_text(question, 20)}\n"caf\u00e9"', f"{random_text(question + 5, 9)}\tC:\\new {answer}"]
     messages = [{"role": role, "content": content} for role, content in zip(["user", "bot"], contents, strict=True)]
     return {"messages": messages, "page": {"title": contents[0], "views": answer}}
 

@@ -104,6 +104,16 @@ impl Texts {
         (0..self.texts.len()).flat_map(|row| self.cells_of(row))
     }
 
+    /// The same as a list, if that fits in memory.
+    #[doc(hidden)]
+    pub fn all_cells(&self) -> std::io::Result<Vec<&str>> {
+        let count = self.width() * self.texts.len();
+        crate::memory::check_memory((size_of::<&str>() * count) as u64)?;
+        let mut cells = Vec::with_capacity(count);
+        cells.extend(self.cells());
+        Ok(cells)
+    }
+
     /// The cells of one text, including the empty ones.
     #[doc(hidden)]
     pub fn cells_of(&self, row: usize) -> impl Iterator<Item = &str> {

@@ -9,6 +9,7 @@
 //! | [`search()`] | the nearest rows of each query, or each row's nearest other rows |
 //! | [`pairs()`] | all pairs of rows within a threshold |
 //! | [`duplicates()`] | the rows to drop, or the groups that pairs connect |
+//! | [`text_duplicates()`] | the same for texts, of which those stay that say something of their own |
 //! | [`groups()`] | groups by the rule of a third, or by single or average linkage |
 //! | [`kmeans()`] | clusters |
 //! | [`dbscan()`] | clusters by density, and the rows that are in none |
@@ -41,8 +42,8 @@ pub use device::Device;
 #[doc(hidden)]
 pub use distances::given_distances;
 pub use duplicates::{
-    DuplicateOptions, Duplicates, FoundDuplicates, Limits, duplicates, duplicates_in_store,
-    duplicates_within, least_working_memory,
+    ComparedTexts, DuplicateOptions, Duplicates, FoundDuplicates, Limits, duplicates, duplicates_in_store,
+    duplicates_within, least_working_memory, text_duplicates,
 };
 pub use fixed_point::coarse_column;
 pub use frontend::{Frontend, SearchStages};

@@ -65,6 +65,22 @@ fn spell(text: &str, start: usize, number: &mut String) -> usize {
     end
 }
 
+/// Calls `visit` with each value in a folded text: `-1.5` is one, and a date is three. Without `whole_numbers`, each run
+/// of digits is one.
+pub(crate) fn for_each_value(text: &str, whole_numbers: bool, mut visit: impl FnMut(&str)) {
+    let mut end = 0;
+    let mut number = String::new();
+    while let Some(start) = text[end..].find(is_numeric).map(|offset| end + offset) {
+        if whole_numbers {
+            end = spell(text, start, &mut number);
+            number.trim_start_matches('=').split(' ').for_each(&mut visit);
+        } else {
+            end = start + digits(&text[start..]).len();
+            visit(&text[start..end]);
+        }
+    }
+}
+
 /// Whether both texts have numbers, and not the same ones with the same signs in the same order.
 pub(crate) fn have_other_numbers(a: &str, b: &str) -> bool {
     fn numbers(text: &str) -> impl Iterator<Item = (&str, &str)> {

@@ -13,14 +13,30 @@ from ._bits import as_bits
 from ._cells import Column
 from ._engine import reporting_to
 from ._frames import column_names, components, read_once
-from ._inputs import Matrix, Rows, as_rows, threshold_text, warn_if_packed
+from ._inputs import Matrix, Rows, as_rows, integer, threshold_text, warn_if_packed
 from ._mapped import is_mapped
 from ._progress import Report, part
-from ._texts import as_texts, check_inferred_texts, holds_texts, text_rows
+from ._texts import Texts, as_texts, check_inferred_texts, holds_texts, term_options, text_rows, unmatchable_rows
 
 # The usual share of turning texts into rows in the time of a call. Few texts share a shingle, so that join is quick.
 _TERMS_SHARE = 0.3
 _SHINGLES_SHARE = 0.7
+# By these metrics, a threshold means about the same for terms and for shingles.
+_EITHER_SCORE = ("cosine", "jaccard")
+DEFAULT_SHINGLES = 5
+
+
+class ComparedTexts(NamedTuple):
+    """What `dedupe` needs of texts beside the rows of their terms."""
+
+    cells: list[str]
+    width: int
+    is_long: list[bool]
+    """For each row, whether it is compared by its shingles. It then has no terms."""
+    shingles: int
+    shingle_metric: str
+    fold_accents: bool
+    split_numbers: bool
 
 
 class Compared(NamedTuple):
@@ -28,13 +44,13 @@ class Compared(NamedTuple):
     metric: str
     texts: list[str] | None
     """The text of each row, if the rows were made of texts."""
-    text_columns: list[list[str]]
-    """Their cells, for warnings about words."""
-    has_shingles: bool
     share: float
     """The part of the call's progress that the reading took."""
     named_columns: int = 0
     """The number of components, if each is a named column of a table."""
+    wording: ComparedTexts | None = None
+    unmatchable: list[int] | None = None
+    """The rows of incomplete texts, if the rows of terms do not show them."""
 
     def options(self, threshold: float, target: object) -> dict[str, Any]:
         """For the native module, without the options that say which rows are kept."""
@@ -45,11 +61,12 @@ class Compared(NamedTuple):
             "unmatchable": self._unmatchable(limit),
             "target": target,
             "is_mapped": is_mapped(self.rows),
-            "has_shingles": self.has_shingles,
         }
 
     def _unmatchable(self, limit: str) -> list[int]:
         """The rows of missing and incomplete texts, if the join would pair them. Leaving rows out copies the others."""
+        if self.unmatchable is not None:
+            return self.unmatchable
         if self.texts is None or (self.metric != "l2" and Decimal(limit) > 0):
             return []
         indptr, _, _ = self.rows.values
@@ -66,6 +83,9 @@ class Reading(NamedTuple):
     shingles: int | None
     fold_accents: bool
     split_numbers: bool
+    dedupes: bool = False
+    has_metric: bool = False
+    """Whether the caller has named the metric."""
 
     def compared(self, data: Column | Matrix, pool: _native.Engine, report: Report | None) -> Compared:
         data = read_once("data", data)
@@ -86,7 +106,7 @@ class Reading(NamedTuple):
             warn_if_packed("data", data, self.metric)
             rows = rows.to_sparse() if self.metric == "jaccard" else rows
         named_columns = rows.dim if len(column_names(data)) == rows.dim else 0
-        return Compared(rows, self.metric, None, [], False, 0.0, named_columns)
+        return Compared(rows, self.metric, None, 0.0, named_columns)
 
     def _of_texts(self, data: Column, pool: _native.Engine, report: Report | None) -> Compared:
         if self.packed:
@@ -98,11 +118,39 @@ class Reading(NamedTuple):
 
         terms = "trigrams" if self.terms is None else self.terms
         table = as_texts("data", data, terms)
+        if self.dedupes and terms != "sets":
+            return self._for_dedupe(table, terms, pool, report)
+
         share = share_of_texts(self.shingles)
         reader = reporting_to(pool, part(report, 0.0, share))
         [rows] = text_rows(reader, [table], terms, self.shingles, self.fold_accents, self.weights, self.split_numbers)
-        text_columns = table.columns if terms != "sets" else []
-        return Compared(rows, self.metric, table.joined, text_columns, self.shingles is not None, share)
+        return Compared(rows, self.metric, table.joined, share)
+
+    def _for_dedupe(self, table: Texts, terms: str, pool: _native.Engine, report: Report | None) -> Compared:
+        """Leaves the shingles to the search for duplicates."""
+        options = term_options(terms, self.shingles, self.fold_accents, self.weights, self.split_numbers)
+        cells, width = table.cells(), len(table.columns)
+        if self.shingles is None and self.terms is None and self.weights is None and self.metric in _EITHER_SCORE:
+            is_long = _native.long_texts(cells, width)
+        else:
+            is_long = [self.shingles is not None] * len(table.joined)
+        words = DEFAULT_SHINGLES if self.shingles is None else integer("shingles", self.shingles, 1)
+        shingle_metric = self.metric if self.has_metric else "jaccard"
+        wording = ComparedTexts(
+            cells, width, is_long, words, shingle_metric, options.fold_accents, options.split_numbers
+        )
+
+        share = _TERMS_SHARE * is_long.count(False) / max(len(is_long), 1)
+        reader = reporting_to(pool, part(report, 0.0, share))
+        if not any(is_long):
+            [rows] = text_rows(reader, [table], terms, None, self.fold_accents, self.weights, self.split_numbers)
+            return Compared(rows, self.metric, table.joined, share, wording=wording)
+
+        short = ["" if long else text for text, long in zip(table.joined, is_long, strict=True)]
+        dim, [parts] = _native.tfidf(reader, [short], options)
+        rows = Rows(table.name, len(short), dim, parts)
+        metric = shingle_metric if all(is_long) else self.metric
+        return Compared(rows, metric, table.joined, share, wording=wording, unmatchable=unmatchable_rows(table))
 
 
 def default_metric(terms: str | None, shingles: int | None) -> str:

@@ -168,6 +168,10 @@ def dedupe(
 ) -> Deduplicated:
     """Drops each row that is within `threshold` of an earlier row that is kept.
 
+    Texts are compared by their trigrams, but chats and texts of over 300 characters by their shingles of five words,
+    unless `terms`, `weights` or `shingles` is given. A text stays if it says something of its own: another message, a
+    passage beside a shared template, or in a short text another number or symbol.
+
     Args:
         data: Texts as for `match`, or rows as for `search`. For paths, see `dedupe_files`.
         threshold: The least score of duplicates, or their largest distance.
@@ -198,13 +202,14 @@ def dedupe(
     with reporting(progress, "dedupe") as advance:
         data, block, labels = read_each(data=data, block=block, labels=labels)
         reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers)
+        reading = reading._replace(dedupes=True, has_metric=has_metric)
         compared = reading.compared(data, pool, advance)
         rows, texts = compared.rows, compared.texts
         if not has_metric and (reason := _native.why_metric_is_needed(compared.named_columns)):
             raise ValueError(f"data: {reason}; pass metric='l2' with the largest distance, or metric='cosine'")
         options = compared.options(threshold, target) | {"chains": bool(chains), "nearest": bool(nearest)}
         if texts is not None and metric in ("cosine", "jaccard", "dot") and threshold <= 0:
-            warn(f"threshold: got {options['threshold']}, which any two texts meet, so nearly all of them are dropped")
+            raise ValueError(f"threshold: got {options['threshold']}, which any two texts reach; expected more than 0")
         keys = None if block is None else as_keys(block, None, [rows])[0]
         if labels is not None:
             texts = as_texts("labels", labels, "words").joined
@@ -214,7 +219,7 @@ def dedupe(
 
         pool = reporting_to(pool, part(advance, compared.share, 1.0))
         removed, kept, scores, page, notes, reached = _native.duplicates(
-            pool, rows, options, keys, shown, compared.text_columns
+            pool, rows, options, keys, shown, compared.wording
         )
         for note in notes:
             warn(f"data: {note}")

@@ -108,7 +108,6 @@ impl Request {
         let mut warnings = [&summary.warnings[..], &summary.gap_warnings].concat();
         warnings.extend(summary.first_empty_row.map(|first| empty_texts_warning(summary.empty_rows, first)));
         self.check_listing(summary.rows, found.dropped().count())?;
-        warnings.extend(found.shared_passage_warning(&control.part(0.0)).map_err(failed)?);
 
         let written = match &output {
             Some(Output::File(out)) => out.write_corpus(&corpus, &found, control),

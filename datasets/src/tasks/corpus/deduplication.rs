@@ -26,7 +26,7 @@ pub struct Deduplication<'a> {
     labels: LabelStore,
 }
 
-/// A dropped row, the first kept row that reaches the threshold with it, and their Jaccard index.
+/// A dropped row, the first kept row that it is a duplicate of, and their Jaccard index.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Duplicate<'a> {
     pub dropped: Row<'a>,
@@ -35,7 +35,8 @@ pub struct Duplicate<'a> {
 }
 
 impl Corpus {
-    /// Reads all shards once, and drops each row that reaches the threshold with an earlier row that is kept.
+    /// Reads all shards once, and drops each row that reaches the threshold with an earlier row that is kept, unless
+    /// it says something of its own.
     ///
     /// `warn` is called at most once, on any thread, if the budget makes the comparison slow.
     pub fn find_duplicates(
@@ -44,6 +45,9 @@ impl Corpus {
         control: &Control,
         warn: &(dyn Fn(BudgetWarning) + Sync),
     ) -> Result<Deduplication<'_>, CorpusError> {
+        if options.threshold.to_f64() <= 0.0 {
+            return Err(CorpusError::Usage("the threshold must be above 0".to_owned()));
+        }
         let scratch = &self.resources.scratch;
         let store =
             SetStore::new(scratch, self.resources.budget).map_err(|error| self.scratch_error(error))?;
@@ -51,7 +55,7 @@ impl Corpus {
         let (shards, summary) = hashing.run(&control.part(HASHING_SHARE))?;
 
         let dropped = thread_pool(store.useful_threads(self.threads()))?
-            .install(|| store.find_duplicates(options.threshold, control, warn));
+            .install(|| store.find_duplicates(options.threshold, options.shingles.words, control, warn));
         let dropped = dropped.map_err(|error| match error {
             SetError::Cancelled => CorpusError::Cancelled,
             SetError::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => {

@@ -12,9 +12,6 @@ use crate::files::tables::shards::{Batch, Shard, TextColumns, TextRow};
 use crate::files::{CellType, Gaps, Placeholders, Table, Tally, TextOptions};
 use crate::text::shingles::{ShingleSet, Shingler};
 
-/// Up to this threshold, empty sets match others.
-pub(super) const MAX_THRESHOLD_OF_EMPTY_SETS: f64 = 1e-4;
-
 /// What was read.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -74,6 +71,9 @@ pub(super) trait SetSink: Sync {
     /// One thread's work on a batch.
     type Pending: Default;
 
+    /// Whether the sets must have their messages.
+    const NEEDS_MESSAGES: bool = false;
+
     /// May respell the cells before their text is made.
     fn spell(&self, _cells: &mut [String]) {}
 
@@ -85,6 +85,8 @@ pub(super) trait SetSink: Sync {
 
 impl SetSink for SetStore {
     type Pending = SetBatch;
+
+    const NEEDS_MESSAGES: bool = true;
 
     fn add(&self, sets: &mut SetBatch, _: &mut TextRow, set: ShingleSet<'_>) {
         sets.push(set);
@@ -187,21 +189,22 @@ impl<S: SetSink> Hashing<'_, S> {
     ) -> Result<(), CorpusError> {
         statistics.gaps.add_row(row.number, &row.cells, row.is_unknown).map_err(CorpusError::Resources)?;
         let is_matchable = statistics.gaps.unmatchable.pop().is_none();
-        if !is_matchable && self.options.threshold.to_f64() <= MAX_THRESHOLD_OF_EMPTY_SETS {
-            let reason = "rows with missing texts would match all others at this threshold";
-            return Err(CorpusError::CannotStream(reason.to_owned()));
-        }
 
         self.sink.spell(&mut row.cells);
         let text = row.text();
-        let set = buffers.shingler.get_or_insert_with(|| Shingler::new(&self.options.shingles)).set_of(&text);
+        let shingler = buffers.shingler.get_or_insert_with(|| Shingler::new(&self.options.shingles));
+        let set = if S::NEEDS_MESSAGES {
+            shingler.set_with_messages(&text, &row.cells)
+        } else {
+            shingler.set_of(&text)
+        };
         statistics.placeholders.add(&text);
         statistics.shingles += set.columns.len();
         if set.columns.is_empty() {
             statistics.empty.add(row.number);
         }
 
-        let set = if is_matchable { set } else { ShingleSet { columns: &[], hashes: &[] } };
+        let set = if is_matchable { set } else { ShingleSet { columns: &[], hashes: &[], messages: &[] } };
         self.sink.add(&mut buffers.pending, row, set);
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 use tensor_kernels::Control;
 
-use super::hashing::{HashedShard, Hashing, MAX_THRESHOLD_OF_EMPTY_SETS, SetSink};
+use super::hashing::{HashedShard, Hashing, SetSink};
 use super::lookup::{Counts, Lookup, SetScore};
 use super::sets::BatchPosition;
 use super::{Corpus, CorpusError, DedupeOptions, NumberedCorpus, Row, Summary};
@@ -16,6 +16,9 @@ use crate::files::tables::shards::TextRow;
 use crate::files::{CellType, Table, Texts};
 use crate::scratch::{ScratchFile, Segment};
 use crate::text::shingles::ShingleSet;
+
+/// Up to this threshold, empty sets match others.
+const MAX_THRESHOLD_OF_EMPTY_SETS: f64 = 1e-4;
 
 /// The pairs of a corpus with other texts.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
-//! What shows a user whether the right rows were dropped: the report, and the warning about a shared passage.
+//! The report, which shows a user whether the right rows were dropped.
 //!
-//! Both need the texts of only a few rows, for which their shards are read once more.
+//! It needs the texts of only a few rows, for which their shards are read once more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,29 +10,8 @@ use super::pass::{COPYING_GROWTH, Pass};
 use super::{CorpusError, Deduplication, DroppedRow};
 use crate::files::tables::shards::TextRow;
 use crate::tasks::report::{DuplicatesReport, label};
-use crate::text::warnings::UnequalDrops;
 
 impl Deduplication<'_> {
-    /// A warning if many texts are dropped for one that they do not equal.
-    pub fn shared_passage_warning(&self, control: &Control) -> Result<Option<String>, CorpusError> {
-        let mut drops = UnequalDrops::new(self.summary().rows);
-        self.for_each_dropped(|dropped| {
-            if dropped.score < 1.0 {
-                drops.add(dropped.kept);
-            }
-        })?;
-        let Some(worst) = drops.worst() else { return Ok(None) };
-
-        let mut example = usize::MAX;
-        self.for_each_dropped(|dropped| {
-            if dropped.score < 1.0 && dropped.kept == worst.kept {
-                example = example.min(dropped.row);
-            }
-        })?;
-        let texts = self.describe([worst.kept, example].into(), control, |_, row| row.take_shown_text())?;
-        Ok(Some(worst.warning(&texts[&worst.kept], example, &texts[&example])))
-    }
-
     /// An HTML page with the scores of the duplicates and examples of them, as for rows in memory.
     pub fn report(&self, title: &str, control: &Control) -> Result<String, CorpusError> {
         let mut report = DuplicatesReport::new(SparseMetric::Jaccard.into(), self.threshold);

@@ -78,6 +78,44 @@ impl Duplicates {
         self.follow_all(joiner, &compared, &copies)
     }
 
+    /// [`add_block`](Self::add_block), or [`chain_block`](Self::chain_block) without counting.
+    pub(super) fn add_or_chain<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
+        rows: Vec<u32>,
+        chains: bool,
+    ) -> Result<(), J::Error> {
+        if chains { self.chain_block(joiner, None, rows) } else { self.add_block(joiner, rows) }
+    }
+
+    /// Finishes a block of texts that was chained in two steps. Where an end of a chain is long, it gets the score of
+    /// the `shingles`.
+    pub(super) fn score_chains(
+        &mut self,
+        block: &[u32],
+        is_long: &[bool],
+        shingles: RowsView<'_>,
+        metric: RowMetric,
+    ) {
+        for row in block.iter().map(|&row| row as usize) {
+            self.settle(row);
+            let kept = self.kept_for(row);
+            if kept != row && (is_long[row] || is_long[kept]) {
+                self.scores[row] = score(shingles, kept, row, metric);
+            }
+        }
+    }
+
+    /// The row that is kept in the place of this one, which may be itself.
+    pub(super) fn kept_for(&self, row: usize) -> usize {
+        self.kept[row] as usize
+    }
+
+    /// Keeps a row after all.
+    pub(super) fn restore(&mut self, row: usize) {
+        self.assign(row, row, f64::NAN);
+    }
+
     /// Drops the duplicates among rows that no earlier row has dropped, which is a `share` of the work on the block.
     ///
     /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs

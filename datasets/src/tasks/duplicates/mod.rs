@@ -3,8 +3,11 @@
 //! `found` decides which rows must be compared, and what follows from their pairs; `crowds` spares an approximate join
 //! the worst of them, and `chained_crowds` does so for chains. The pairs come from a `joiner`, which gives the kernels a
 //! copy of some rows, or batches of them from a store: the `local_store`, or one on Dask.
+//!
+//! For `texts`, a `conditional` joiner leaves out the pairs in which a row says something of its own.
 
 mod chained_crowds;
+mod conditional;
 mod crowds;
 mod found;
 mod joiner;
@@ -12,7 +15,7 @@ mod local_store;
 mod score;
 #[cfg(test)]
 mod tests;
-mod warnings;
+mod texts;
 
 use tensor_kernels::internal::batched::{RowBuffer, Store, find_copies};
 use tensor_kernels::{Kernels, SearchRows};
@@ -22,6 +25,7 @@ use self::joiner::{Access, BatchedRows, BlockJoiner, failure};
 use self::local_store::LocalStore;
 pub use self::local_store::{Limits, least_working_memory};
 pub(super) use self::score::score;
+pub use self::texts::{ComparedTexts, text_duplicates};
 use super::frontend::Frontend;
 use super::pairs::PairOptions;
 use super::rows::{Block, RowsView, Tables};

@@ -3,6 +3,7 @@
 mod chunk;
 mod collisions;
 mod hasher;
+pub(crate) mod messages;
 mod rows;
 mod shingler;
 mod small_sets;

@@ -1,22 +1,38 @@
 //! Makes the set of shingles of one text after another.
 
+use foldhash::HashSet;
+use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
+
 use super::hasher::{ShingleHasher, recycle};
+use super::messages::{END_OF_MESSAGE, messages_of};
 use super::{SMALL_SET, ShingleOptions, column_of};
 
 /// No column has this number.
 const FREE_SLOT: u32 = u32::MAX;
 /// In a table this sparse, a column seldom finds another in its slot.
 const SLOTS_PER_COLUMN: usize = 8;
-/// Columns that would fill more than half of this table are sorted instead, which takes no memory.
+/// Columns that would fill more than half of this table get one that grows with the distinct ones.
 const MAX_SLOTS: usize = 1 << 18;
 
 /// The shingles of a text.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ShingleSet<'a> {
-    /// Distinct, in any order, and never `u32::MAX`.
+    /// Distinct, in the order of the text, and never `u32::MAX`.
     pub columns: &'a [u32],
     /// The distinct whole hashes, ascending, if there are at most [`SMALL_SET`]. Otherwise empty.
     pub hashes: &'a [u64],
+    /// The sets of its [messages](super::messages), if it has any and they were asked for.
+    pub messages: &'a [u32],
+}
+
+impl ShingleSet<'_> {
+    /// Equal only for sets with the same shingles in the same order, and the same messages.
+    pub(crate) fn fingerprint(self) -> u128 {
+        let others = [bytemuck::cast_slice(self.hashes), bytemuck::cast_slice(self.messages)];
+        let filled = others.into_iter().zip(1..).filter(|(bytes, _): &(&[u8], u64)| !bytes.is_empty());
+        let of_columns = xxh3_128(bytemuck::cast_slice(self.columns));
+        filled.fold(of_columns, |hash, (bytes, seed)| hash ^ xxh3_128_with_seed(bytes, seed))
+    }
 }
 
 /// One thread's buffers for making sets.
@@ -24,6 +40,7 @@ pub(crate) struct Shingler {
     hasher: ShingleHasher,
     columns: Vec<u32>,
     hashes: Vec<u64>,
+    messages: Vec<u32>,
     /// A hash set of columns, with linear probing.
     table: Vec<u32>,
 }
@@ -34,25 +51,63 @@ impl Shingler {
             hasher: ShingleHasher::new(options),
             columns: Vec::new(),
             hashes: Vec::new(),
+            messages: Vec::new(),
             table: Vec::new(),
         }
     }
 
     pub(crate) fn set_of(&mut self, text: &str) -> ShingleSet<'_> {
-        self.hash(text);
-        if self.columns.len() <= MAX_SLOTS / 2 {
-            self.drop_repeats_by_table();
-        } else {
-            self.drop_repeats_by_sorting();
-        }
-        ShingleSet { columns: &self.columns, hashes: &self.hashes }
+        self.hash_distinct(text);
+        ShingleSet { columns: &self.columns, hashes: &self.hashes, messages: &[] }
     }
 
     /// As [`set_of`](Self::set_of), with ascending columns.
     pub(super) fn sorted_set_of(&mut self, text: &str) -> ShingleSet<'_> {
         self.hash(text);
-        self.drop_repeats_by_sorting();
-        ShingleSet { columns: &self.columns, hashes: &self.hashes }
+        self.columns.sort_unstable();
+        self.columns.dedup();
+        ShingleSet { columns: &self.columns, hashes: &self.hashes, messages: &[] }
+    }
+
+    /// As [`set_of`](Self::set_of), with the messages in the `cells` that the text is made of. The first of several
+    /// cells identifies the row, so it counts as a message too.
+    pub(crate) fn set_with_messages(&mut self, text: &str, cells: &[impl AsRef<str>]) -> ShingleSet<'_> {
+        self.hash_messages(cells, cells.len() > 1);
+        self.hash_distinct(text);
+        ShingleSet { columns: &self.columns, hashes: &self.hashes, messages: &self.messages }
+    }
+
+    /// The messages of those cells that are lists.
+    pub(crate) fn messages_of_lists(&mut self, cells: &[&str]) -> &[u32] {
+        self.hash_messages(cells, false);
+        &self.messages
+    }
+
+    fn hash_messages(&mut self, cells: &[impl AsRef<str>], includes_first_cell: bool) {
+        recycle(&mut self.messages);
+        for (column, cell) in cells.iter().map(AsRef::as_ref).enumerate() {
+            match messages_of(cell, column) {
+                Some(messages) => messages.iter().for_each(|message| self.add_message(message)),
+                None if column == 0 && includes_first_cell => self.add_message(cell),
+                None => {}
+            }
+        }
+    }
+
+    fn add_message(&mut self, message: &str) {
+        self.hash_distinct(message);
+        self.messages.extend_from_slice(&self.columns);
+        self.messages.push(END_OF_MESSAGE);
+    }
+
+    fn hash_distinct(&mut self, text: &str) {
+        self.hash(text);
+        if self.columns.len() <= MAX_SLOTS / 2 {
+            self.drop_repeats_by_table();
+        } else {
+            let mut seen = HashSet::default();
+            self.columns.retain(|&column| seen.insert(column));
+        }
     }
 
     /// Fills `hashes`, and `columns` with their repeats.
@@ -97,11 +152,6 @@ impl Shingler {
             table[slot] = column;
         }
         self.columns.truncate(distinct);
-    }
-
-    fn drop_repeats_by_sorting(&mut self) {
-        self.columns.sort_unstable();
-        self.columns.dedup();
     }
 }
 

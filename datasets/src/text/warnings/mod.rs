@@ -1,14 +1,10 @@
 //! Warnings where the score of two texts misleads. The commands and Python share them.
 
-mod dropped;
 mod long_column;
 mod punctuation;
-mod shared_passage;
 
-pub use dropped::of_dropped_rows;
 pub use long_column::of_long_column;
 pub use punctuation::of_number_punctuation;
-pub use shared_passage::{SharedPassage, UnequalDrops};
 
 /// Characters of a text that a warning quotes.
 const QUOTED_CHARS: usize = 60;

@@ -56,6 +56,11 @@ impl MetricArg {
         Err(Failure::new(Exit::Usage, refusal))
     }
 
+    /// Whether a threshold means about the same for the terms of texts and for their shingles.
+    pub(super) const fn suits_either_score(self) -> bool {
+        matches!(self, Self::Cosine | Self::Jaccard)
+    }
+
     /// Refuses a threshold outside the range of the metric, such as a cosine of 95 meant as a percentage.
     pub(super) fn check(self, threshold: Threshold) -> Result<(), Failure> {
         let (range, expected) = match self {
@@ -93,6 +98,9 @@ impl fmt::Display for MetricArg {
 #[derive(Serialize)]
 pub(super) struct Summary {
     metric: MetricArg,
+    /// In a table whose long texts have another metric than its short ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) long_text_metric: Option<MetricArg>,
     threshold: Option<f64>,
     queries: usize,
     corpus_rows: usize,
@@ -116,6 +124,7 @@ impl Summary {
         let threads = counted(kernels.threads() as u64, "thread");
         Self {
             metric,
+            long_text_metric: None,
             threshold: threshold.map(|threshold| threshold.to_f64()),
             queries,
             corpus_rows,
@@ -129,6 +138,10 @@ impl Summary {
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { metric, queries, corpus_rows, device, seconds, .. } = self;
+        let metric = match self.long_text_metric {
+            Some(other) => format!("{metric}, and long texts by {other},"),
+            None => metric.to_string(),
+        };
         let queries = grouped(*queries as u64);
         let rows = counted(*corpus_rows as u64, "row");
         write!(f, "compared {queries} x {rows} by {metric} in {seconds:.2} s on {device}")?;

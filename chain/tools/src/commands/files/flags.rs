@@ -139,7 +139,7 @@ pub(super) struct InputArgs {
     /// lines of a .txt.
     #[arg(long, value_name = "COLUMNS", group = "words")]
     text: Option<Option<String>>,
-    /// What --text compares [default: trigrams; words for kmeans].
+    /// What --text compares [default: trigrams; words for kmeans; in dedupe, --shingles 5 for chats and long texts].
     #[arg(long, requires = "text", conflicts_with = "sets")]
     terms: Option<TermsArg>,
     /// How many times the terms of each --text column count, separated by commas [default: 1 for each].
@@ -168,6 +168,14 @@ impl InputArgs {
             .clone()
             .map(|column| (column, terms))
             .or(self.sets.clone().map(|column| (column, Terms::Items)))
+    }
+
+    /// Whether texts are compared, and no flag says that it is by their terms.
+    pub(super) const fn leaves_score_open(&self) -> bool {
+        self.text.is_some()
+            && self.terms.is_none()
+            && self.text_weights.is_empty()
+            && self.stop_words.is_none()
     }
 
     pub(super) const fn reads_words(&self) -> bool {

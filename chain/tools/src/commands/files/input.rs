@@ -34,6 +34,8 @@ pub struct Input {
     ids: Option<Vec<String>>,
     /// What the rows were made from, with `--text`. Only the texts and their cells are left in it.
     pub(super) texts: Option<Texts>,
+    /// For each text, whether it is left to its shingles, and so has an empty row. Empty if none is.
+    pub(super) is_long: Vec<bool>,
     /// The column of each component, if they have names; with `--text`, its term.
     pub(super) columns: Vec<String>,
     /// For each row that `--skip-missing` left out, the number of rows before it that were not.
@@ -60,6 +62,9 @@ pub(super) struct Description {
     /// Stored values of a sparse matrix.
     pub(super) non_zeros: Option<usize>,
     pub(super) element_type: String,
+    /// The rows that are compared by their shingles instead, if the others are not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) long_texts: Option<usize>,
     pub(super) source: Option<String>,
     pub(super) id_column: Option<String>,
     /// Incomplete rows, with `--skip-missing`.
@@ -95,6 +100,9 @@ impl fmt::Display for Description {
         if let Some(non_zeros) = self.non_zeros {
             write!(f, ", sparse with {}", counted(non_zeros as u64, "non-zero"))?;
         }
+        if let Some(long) = self.long_texts {
+            write!(f, ", and {SHINGLES} for {}", counted(long as u64, "long text"))?;
+        }
         if let Some(source) = &self.source {
             write!(f, ", from {source}")?;
         }
@@ -109,6 +117,7 @@ impl Input {
             rows,
             ids,
             texts: None,
+            is_long: Vec::new(),
             columns: Vec::new(),
             gaps: Vec::new(),
             scaling: None,
@@ -152,9 +161,10 @@ impl Input {
         mut found: Texts,
         rows: SparseBatch<'static>,
         element_type: &str,
+        is_long: Vec<bool>,
     ) -> Self {
         let rows = Rows::Sparse(rows);
-        let description = Description {
+        let mut description = Description {
             format: found.format,
             element_type: element_type.to_owned(),
             source: found.column.take().map(|column| format!("column `{column}`")),
@@ -163,11 +173,20 @@ impl Input {
             ..Description::of(path, &rows)
         };
 
-        found.escape_nested();
+        match is_long.iter().filter(|&&is_long| is_long).count() {
+            0 => {}
+            long if long < rows.rows() => description.long_texts = Some(long),
+            _ => {
+                description.element_type = SHINGLES.to_owned();
+                description.dim = u32::MAX as usize;
+                description.non_zeros = None;
+            }
+        }
+
         let ids = found.ids.take();
         let table = found.table.take();
         let text_gaps = std::mem::take(&mut found.gaps);
-        Self { texts: Some(found), table, text_gaps, ..Self::new(path, rows, ids, description) }
+        Self { texts: Some(found), is_long, table, text_gaps, ..Self::new(path, rows, ids, description) }
             .announce(config)
     }
 
@@ -220,7 +239,8 @@ impl Input {
 
     /// Warns of zero vectors, which have no direction and so no meaningful cosine.
     pub(super) fn warn_of_zero_rows(&self, config: &Config) {
-        let mut zero_rows = (0..self.rows()).filter(|&row| self.view().is_zero(row));
+        let is_zero = |&row: &usize| self.view().is_zero(row) && self.is_long.get(row) != Some(&true);
+        let mut zero_rows = (0..self.rows()).filter(is_zero);
         if let Some(first) = zero_rows.next().map(|row| self.number(row)) {
             let count = zero_rows.count() + 1;
             if self.texts.is_some() {

@@ -10,7 +10,8 @@ use tensor_datasets::files::{
 };
 use tensor_datasets::tasks::RowMetric;
 use tensor_datasets::{
-    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles_to_compare, text_warnings,
+    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, TextTable, shingles_to_compare,
+    text_warnings,
 };
 use tensor_kernels::Control;
 
@@ -60,6 +61,10 @@ pub(super) struct Loading<'a> {
     /// Whether the first column of texts names a row. For topics, a long text should outweigh its title.
     pub(super) matches_records: bool,
     pub(super) shingles: Option<NonZeroUsize>,
+    /// Without `shingles`, whether the long texts of the one file are left to be compared by theirs. They get no terms.
+    pub(super) shingles_long_texts: bool,
+    /// Whether lists and objects become valid JSON for a result at once. The texts can then no longer be compared.
+    pub(super) escapes_texts: bool,
     pub(super) bits: Option<BitLayout>,
     pub(super) narrowing: Narrowing,
     /// Where the vectors of the first file go, and the control of a bar that the caller shows.
@@ -78,6 +83,8 @@ impl<'a> Loading<'a> {
             whole_numbers: true,
             matches_records: true,
             shingles: None,
+            shingles_long_texts: false,
+            escapes_texts: true,
             bits: None,
             narrowing: Narrowing::Checked,
             plan: None,
@@ -279,6 +286,7 @@ impl<'a> Loading<'a> {
             files.push((path, second));
         }
 
+        let is_long = self.long_rows(&files[0].1)?;
         let (rows, names, element_type) = if let Some(words) = self.shingles {
             let mut options = ShingleOptions::new(words);
             options.fold_accents = self.args.fold_accents;
@@ -291,10 +299,14 @@ impl<'a> Loading<'a> {
                 warn_of_number_punctuation(config, &mut files);
             }
             let options = self.term_options(config, terms)?;
-            if self.matches_records && terms != Terms::Items && self.args.text_weights.is_empty() {
+            if self.matches_records
+                && terms != Terms::Items
+                && self.args.text_weights.is_empty()
+                && is_long.is_empty()
+            {
                 files.iter_mut().for_each(|(_, found)| warn_of_long_column(found, &options));
             }
-            let found = self.weigh_terms(&files, options)?;
+            let found = self.weigh_terms(&files, &is_long, options)?;
             let element_type = match terms {
                 Terms::Items => "sets",
                 Terms::Words => "TF-IDF of words",
@@ -304,7 +316,12 @@ impl<'a> Loading<'a> {
         };
         drop(progress);
 
-        let input = |((path, found), rows)| Input::from_texts(config, path, found, rows, element_type);
+        let input = |((path, mut found), rows): ((&Path, Texts), _)| {
+            if self.escapes_texts {
+                found.escape_nested();
+            }
+            Input::from_texts(config, path, found, rows, element_type, is_long.clone())
+        };
         let mut inputs: Vec<Input> = files.into_iter().zip(rows).map(input).collect();
         inputs[0].columns = names.into_iter().map(String::from).collect();
         Ok((inputs.remove(0), inputs.pop()))
@@ -324,7 +341,27 @@ impl<'a> Loading<'a> {
         Ok(options)
     }
 
-    fn weigh_terms(&self, files: &[(&Path, Texts)], mut options: TermOptions) -> Result<TextRows, Failure> {
+    /// For each row, whether it is left to its shingles. Empty if none is.
+    fn long_rows(&self, found: &Texts) -> Result<Vec<bool>, Failure> {
+        if !self.shingles_long_texts || self.shingles.is_some() {
+            return Ok(Vec::new());
+        }
+        let cells = found.all_cells().map_err(|error| self.failure(&error))?;
+        let is_long = TextTable::new(&cells, found.width()).long_rows();
+        Ok(if is_long.contains(&true) { is_long } else { Vec::new() })
+    }
+
+    fn weigh_terms(
+        &self,
+        files: &[(&Path, Texts)],
+        is_long: &[bool],
+        mut options: TermOptions,
+    ) -> Result<TextRows, Failure> {
+        if !is_long.is_empty() {
+            let texts = files[0].1.texts.iter().zip(is_long);
+            let short = Vec::from_iter(texts.map(|(text, &is_long)| if is_long { "" } else { &**text }));
+            return TextRows::with_options(&[&short], &options).map_err(|error| self.failure(&error));
+        }
         if self.args.text_weights.is_empty() {
             let lists: Vec<&[String]> = files.iter().map(|(_, found)| &*found.texts).collect();
             return TextRows::with_options(&lists, &options).map_err(|error| self.failure(&error));

@@ -1,4 +1,4 @@
-//! The third pass: gathers the links of each row into one record, and writes these in segments of ascending rows.
+//! Gathers the links of each row into one record, and writes these in segments of ascending rows.
 //!
 //! A row without a record is kept, and the ordered pass never sees it.
 
@@ -6,13 +6,13 @@ use std::io;
 
 use bytemuck::{Pod, Zeroable};
 
-use super::disk::SetReader;
+use super::disk::{Scratch, SetReader};
 use super::error::SetError;
 use super::job::{Job, share};
 use super::links::{Link, Links};
 use super::signature::Signature;
 use super::sort::{Run, for_each_run};
-use crate::scratch::{ScratchFile, Segment};
+use crate::scratch::Segment;
 
 const HEADER_WORDS: usize = size_of::<Header>() / size_of::<u32>();
 const PARTNER_WORDS: usize = size_of::<Partner>() / size_of::<u32>();
@@ -87,14 +87,14 @@ pub(super) struct IndexDemand {
 }
 
 pub(super) struct Candidates {
-    pub file: ScratchFile,
+    pub file: Scratch,
     /// Ascending by row.
     pub segments: Vec<Segment>,
     pub demand: IndexDemand,
 }
 
 pub(super) fn from_links(job: &Job<'_>, links: Links) -> Result<Candidates, SetError> {
-    let file = ScratchFile::new(job.sets.folder())?;
+    let file = job.sets.new_scratch()?;
     let mut workers = job.workers(|| Worker {
         job,
         file: &file,
@@ -118,7 +118,7 @@ pub(super) fn from_links(job: &Job<'_>, links: Links) -> Result<Candidates, SetE
 
 struct Worker<'a> {
     job: &'a Job<'a>,
-    file: &'a ScratchFile,
+    file: &'a Scratch,
     reader: SetReader<'a>,
     columns: Vec<u32>,
     /// The segment that is being filled.
@@ -141,8 +141,7 @@ impl Worker<'_> {
     fn add_record(&mut self, links: &mut [Link]) -> io::Result<()> {
         let row = links[0].row;
         let location = self.reader.locate(row)?;
-        // An empty set takes part with one column that stands for it.
-        let size = location.size.max(1);
+        let size = location.size;
 
         let start = self.words.len();
         self.words.extend([0; HEADER_WORDS]);

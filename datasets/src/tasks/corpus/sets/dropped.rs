@@ -1,16 +1,16 @@
 //! The answer: a bit in memory for each row, and the kept row and score of each dropped row on disk.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use bytemuck::{Pod, Zeroable};
 
-use super::disk::{Outbox, Partitions, Record};
+use super::bits::Bits;
+use super::disk::{Outbox, Partitions, Record, Scratch};
 use super::error::SetError;
 use super::job::{Job, share};
 use super::sort::for_each_run;
-use crate::scratch::{ScratchFile, Segment};
+use crate::scratch::Segment;
 
 /// Dropped rows that are read back at once.
 const SEGMENT_ROWS: usize = 1 << 13;
@@ -30,44 +30,30 @@ impl Record for Match {
     }
 }
 
-#[derive(Debug)]
-struct RowBits(Vec<AtomicU64>);
-
-impl RowBits {
-    fn insert(&self, row: usize) {
-        self.0[row / 64].fetch_or(1 << (row % 64), Ordering::Relaxed);
-    }
-
-    #[inline]
-    fn contains(&self, row: usize) -> bool {
-        self.0[row / 64].load(Ordering::Relaxed) >> (row % 64) & 1 == 1
-    }
-}
-
 /// The rows that have been dropped so far, in any order and by any thread.
 pub(super) struct DropLog {
-    dropped: RowBits,
+    dropped: Bits,
     matches: Partitions<Match>,
     outbox: Mutex<Outbox<Match>>,
 }
 
 impl DropLog {
     pub(super) fn new(job: &Job<'_>) -> io::Result<Self> {
-        let dropped = RowBits((0..job.sets.rows.div_ceil(64)).map(|_| AtomicU64::new(0)).collect());
+        let dropped = Bits::new(job.sets.rows);
         // The fewest partitions leave the most memory to the index.
-        let matches = Partitions::new(job.sets.folder(), &job.limits, 0..=job.sets.rows, 0)?;
+        let matches = Partitions::new(&job.sets, &job.limits, 0..=job.sets.rows, 0)?;
         Ok(Self { dropped, outbox: Mutex::new(matches.outbox()), matches })
     }
 
     #[inline]
     pub(super) fn is_kept(&self, row: u32) -> bool {
-        !self.dropped.contains(row as usize)
+        !self.dropped.contains(row)
     }
 
     pub(super) fn drop_rows(&self, matches: &[Match]) -> io::Result<()> {
         let mut outbox = self.outbox.lock().unwrap_or_else(PoisonError::into_inner);
         for &found in matches {
-            self.dropped.insert(found.row as usize);
+            self.dropped.insert(found.row);
             self.matches.push(&mut outbox, found)?;
         }
         Ok(())
@@ -77,7 +63,7 @@ impl DropLog {
     pub(super) fn finish(self, job: &Job<'_>) -> Result<DroppedRows, SetError> {
         self.matches.flush(self.outbox.into_inner().unwrap_or_else(PoisonError::into_inner))?;
 
-        let file = ScratchFile::new(job.sets.folder())?;
+        let file = job.sets.new_scratch()?;
         let mut written = job.workers(Vec::new);
         for_each_run(job, self.matches, share::RESULT, &mut written, &|segments, run| {
             for matches in run.records.chunks(SEGMENT_ROWS) {
@@ -98,7 +84,7 @@ impl DropLog {
 pub struct DroppedRow {
     /// Its number in the whole corpus.
     pub row: usize,
-    /// The first kept row that it reaches the threshold with.
+    /// The first kept row that it is a duplicate of.
     pub kept: usize,
     /// The Jaccard index of the two.
     pub score: f64,
@@ -108,8 +94,8 @@ pub struct DroppedRow {
 #[derive(Debug)]
 pub struct DroppedRows {
     rows: usize,
-    dropped: RowBits,
-    file: ScratchFile,
+    dropped: Bits,
+    file: Scratch,
     segments: Vec<Segment>,
 }
 
@@ -129,7 +115,7 @@ impl DroppedRows {
     /// Whether a row stays. One beyond the last was not dropped either.
     #[must_use]
     pub fn is_kept(&self, row: usize) -> bool {
-        row >= self.rows || !self.dropped.contains(row)
+        row >= self.rows || !self.dropped.contains(row as u32)
     }
 
     /// Reads the dropped rows from their scratch file, in ascending order.

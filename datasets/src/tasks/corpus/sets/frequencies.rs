@@ -40,7 +40,7 @@ impl Frequencies {
             let mut own_columns = Vec::new();
             for row in job.sets.rows_of(batch) {
                 let random = FixedState::default().hash_one(row);
-                if random > u64::MAX / stride {
+                if random > u64::MAX / stride || job.copies.contains(row) {
                     continue;
                 }
 

@@ -9,8 +9,6 @@ use tensor_kernels::Threshold;
 /// The most columns in a set. It keeps all products here within 64 bits.
 pub(super) const MAX_SIZE: usize = 1 << 30;
 const MAX_UNION: u64 = 2 * MAX_SIZE as u64;
-/// Up to this threshold two empty sets are a pair, as they are for the commands that work in memory.
-const LOW_THRESHOLD: f64 = 1e-4;
 
 #[derive(Debug, Clone, Copy)]
 struct Fraction {
@@ -22,18 +20,12 @@ struct Fraction {
 pub(crate) struct Jaccard {
     /// The least score that two sets can have and that reaches the threshold.
     least: Fraction,
-    pub pairs_empty_sets: bool,
 }
 
 impl Jaccard {
     /// A threshold outside 0 to 1 counts as the nearer of these.
     pub(crate) fn new(threshold: Threshold) -> Self {
-        Self { least: least_score(threshold), pairs_empty_sets: threshold.to_f64() <= LOW_THRESHOLD }
-    }
-
-    /// Whether even disjoint sets are a pair. Then there are no prefixes.
-    pub(super) const fn is_zero(self) -> bool {
-        self.least.numerator == 0
+        Self { least: least_score(threshold) }
     }
 
     /// Whether two sets are a pair if they share this many elements, and their sizes add up to `sizes`.

@@ -1,20 +1,27 @@
 //! What the passes of one search share, and how they run tasks and report progress.
 
+use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::prelude::*;
 use tensor_kernels::{Control, Threshold};
 
+use super::copies::Copies;
 use super::disk::StoredSets;
 use super::error::{BudgetWarning, SetError};
 use super::jaccard::Jaccard;
 use super::limits::Limits;
+use crate::text::conditions::Passages;
 
 /// The share that each pass takes of the progress that the passes before it have left.
 pub(super) mod share {
-    pub const PREFIXES: f64 = 0.4;
-    pub const LINKS: f64 = 0.4;
-    pub const CANDIDATES: f64 = 0.3;
+    pub const COPIES: f64 = 0.02;
+    pub const PREFIXES: f64 = 0.3;
+    pub const LINKS: f64 = 0.3;
+    pub const CANDIDATES: f64 = 0.2;
+    pub const SURVEY: f64 = 0.2;
+    /// Each of its steps.
+    pub const COUNTS: f64 = 0.15;
     pub const ORDERED: f64 = 0.96;
     pub const RESULT: f64 = 1.0;
 }
@@ -22,6 +29,8 @@ pub(super) mod share {
 pub(super) struct Job<'a> {
     pub sets: StoredSets,
     pub jaccard: Jaccard,
+    pub passages: Passages,
+    pub copies: Copies,
     pub limits: Limits,
     pub control: &'a Control,
     pub warn: &'a (dyn Fn(BudgetWarning) + Sync),
@@ -34,13 +43,16 @@ impl<'a> Job<'a> {
     pub(super) fn new(
         sets: StoredSets,
         threshold: Threshold,
+        shingle_words: NonZeroUsize,
         limits: Limits,
         control: &'a Control,
         warn: &'a (dyn Fn(BudgetWarning) + Sync),
     ) -> Self {
         Self {
+            copies: Copies::new(sets.rows),
             sets,
             jaccard: Jaccard::new(threshold),
+            passages: Passages::new(shingle_words),
             limits,
             control,
             warn,

@@ -3,11 +3,12 @@
 //! | pass | 5/8 of the budget | 1/8 | 1/8 | 1/8 |
 //! |---|---|---|---|---|
 //! | prefixes | frequencies | outboxes | long rows | the workers' rows |
-//! | links, candidates | partitions being sorted or split | outboxes | | the workers' segments |
+//! | copies, links, candidates | partitions being sorted or split | outboxes | | the workers' segments |
+//! | counts | a filter, then partitions being sorted | outboxes | long rows, a sample | the workers' rows |
 //! | ordered | the index, cached sets | segments, dropped rows | long rows | the workers' rows |
 //!
-//! Outside the budget are one bit for each row, 32 bytes for each batch and each segment, and one set of buffers
-//! for the longest row, with about 32 bytes for each of its columns.
+//! Outside the budget are four bytes and four bits for each row, 32 bytes for each batch and each segment, and one set of buffers
+//! for the longest row, with about 64 bytes for each of its columns.
 
 /// A smaller budget counts as this one.
 const MIN_BUDGET: u64 = 1 << 20;

@@ -1,4 +1,4 @@
-//! The second pass: turns the columns that several prefixes have into links, in partitions by row.
+//! Turns the columns that several prefixes have into links, in partitions by row.
 
 use std::io;
 
@@ -46,7 +46,7 @@ pub(super) struct Links {
 }
 
 pub(super) fn from_prefixes(job: &Job<'_>, entries: Partitions<Entry>) -> Result<Links, SetError> {
-    let links = Partitions::new(job.sets.folder(), &job.limits, 0..=job.sets.rows, entries.records() / 2)?;
+    let links = Partitions::new(&job.sets, &job.limits, 0..=job.sets.rows, entries.records() / 2)?;
     let mut workers =
         job.workers(|| Worker { job, links: &links, outbox: links.outbox(), indexed_columns: 0 });
     for_each_run(job, entries, share::LINKS, &mut workers, &Worker::link_run)?;
@@ -65,7 +65,7 @@ struct Worker<'a> {
 
 impl Worker<'_> {
     fn link_run(&mut self, run: Run<'_, Entry>) -> io::Result<()> {
-        if run.is_piece {
+        if run.piece_of.is_some() {
             return self.link_to_index(run.records);
         }
 

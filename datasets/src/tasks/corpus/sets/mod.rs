@@ -1,18 +1,25 @@
 //! Finds the near-duplicates among more sets than fit in memory, exactly, by a prefix filter on disk.
 //!
-//! A row is dropped for the first kept row before it whose Jaccard index with it reaches the threshold. Neither the
-//! budget nor the number of threads changes that answer. Once all sets are in a [`SetStore`], there are four passes:
+//! A row is dropped for the first kept row before it whose Jaccard index with it reaches the threshold, and beside which
+//! it says [nothing of its own](crate::text::conditions). Neither the budget nor the number of threads changes that
+//! answer. Once all sets are in a [`SetStore`], there are these passes:
 //!
-//! 1. [`prefixes`] sends the rarest columns of each row to partitions by column. A pair shares one of them.
-//! 2. [`links`] sorts each partition. A column of one row is discarded. A column of a few rows becomes direct links
+//! 1. [`copies`] sets the rows aside that equal an earlier one.
+//! 2. [`prefixes`] sends the rarest columns of each row to partitions by column. A pair shares one of them.
+//! 3. [`links`] sorts each partition. A column of one row is discarded. A column of a few rows becomes direct links
 //!    between those of similar size. Only a column of many rows is left for an index.
-//! 3. [`candidates`] collects the links by row, and discards the partners that have too few. Columns that collide by
+//! 4. [`candidates`] collects the links by row, and discards the partners that have too few. Columns that collide by
 //!    chance end here, so they take no room in the index even when the corpus has more shingles than there are columns.
-//! 4. [`ordered`] decides the rows in order, against an index of the kept rows. A full index starts another round.
+//! 5. [`ordered`] surveys the rows, against an index of all earlier ones. Few have a partner, and fewer need counts.
+//! 6. [`counts`] finds out how common the shingles of those are.
+//! 7. [`ordered`] decides the rows in order, against an index of the kept rows. A full index starts another round.
 //!
 //! [`limits`] divides the budget, and says what lies outside it.
 
+mod bits;
 mod candidates;
+mod copies;
+mod counts;
 mod disk;
 mod dropped;
 mod error;
@@ -29,8 +36,11 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
+use std::num::NonZeroUsize;
+
 use tensor_kernels::{Control, Threshold};
 
+use self::counts::Counts;
 pub(crate) use self::disk::{BatchPosition, SetBatch, SetStore};
 pub use self::dropped::{DroppedRow, DroppedRows};
 pub use self::error::BudgetWarning;
@@ -45,26 +55,28 @@ impl SetStore {
         Limits::new(self.budget(), threads).workers
     }
 
-    /// Decides which rows are dropped, on the current Rayon pool.
+    /// Decides which rows are dropped, on the current Rayon pool. The threshold must be above 0.
     pub(crate) fn find_duplicates(
         self,
         threshold: Threshold,
+        shingle_words: NonZeroUsize,
         control: &Control,
         warn: &(dyn Fn(BudgetWarning) + Sync),
     ) -> Result<DroppedRows, SetError> {
         let limits = Limits::new(self.budget(), rayon::current_num_threads());
-        run_passes(&Job::new(self.finish()?, threshold, limits, control, warn))
+        run_passes(&Job::new(self.finish()?, threshold, shingle_words, limits, control, warn))
     }
 }
 
 /// Each pass consumes the scratch file of the one before, which releases its space.
 fn run_passes(job: &Job<'_>) -> Result<DroppedRows, SetError> {
-    if job.jaccard.is_zero() {
-        return ordered::keep_only_first(job)?.finish(job);
-    }
-
+    copies::find(job)?;
     let entries = prefixes::partition(job)?;
     let links = links::from_prefixes(job, entries)?;
     let candidates = candidates::from_links(job, links)?;
-    ordered::decide(job, candidates)?.finish(job)
+    let survey = ordered::survey(job, &candidates)?;
+    let counts = Counts::new(job, &survey.wanted)?;
+    let log = ordered::decide(job, &candidates, &survey, &counts)?;
+    drop((candidates, counts));
+    log.finish(job)
 }

@@ -1,4 +1,4 @@
-//! The first pass: selects the prefix of each row, and sends its entries to partitions by column.
+//! Selects the prefix of each row, and sends its entries to partitions by column.
 
 use std::io;
 
@@ -11,8 +11,6 @@ use super::frequencies::Frequencies;
 use super::job::{Job, share};
 use super::long_rows::LongRows;
 
-/// No set has this column, so it can bring the empty sets together.
-const EMPTY_SET_COLUMN: u32 = u32::MAX;
 /// The guess of where a prefix ends leaves room for this many times its length, and for some columns more.
 const GUESS_FACTOR: f64 = 1.25;
 const GUESS_MARGIN: f64 = 20.0;
@@ -59,7 +57,7 @@ impl Record for Entry {
 pub(super) fn partition(job: &Job<'_>) -> Result<Partitions<Entry>, SetError> {
     let frequencies = Frequencies::estimate(job)?;
     let expected = job.jaccard.prefix_entries(job.sets.rows, job.sets.columns);
-    let entries = Partitions::new(job.sets.folder(), &job.limits, 0..=u32::MAX, expected)?;
+    let entries = Partitions::new(&job.sets, &job.limits, 0..=u32::MAX, expected)?;
     let long_rows = LongRows::new(&job.limits, RowBuffers::BYTES_PER_COLUMN);
     let mut workers = job.workers(|| Worker {
         job,
@@ -73,7 +71,7 @@ pub(super) fn partition(job: &Job<'_>) -> Result<Partitions<Entry>, SetError> {
 
     job.begin_pass(share::PREFIXES, job.sets.batch_count() as u64);
     job.run(&mut workers, job.sets.batch_count(), |worker, batch| {
-        for row in job.sets.rows_of(batch) {
+        for row in job.sets.rows_of(batch).filter(|&row| !job.copies.contains(row)) {
             job.check_cancelled()?;
             worker.send_prefix(row)?;
         }
@@ -99,9 +97,6 @@ impl Worker<'_> {
     fn send_prefix(&mut self, row: u32) -> io::Result<()> {
         let location = self.reader.locate(row)?;
         if location.size == 0 {
-            if self.job.jaccard.pairs_empty_sets {
-                self.entries.push(&mut self.outbox, Entry::new(EMPTY_SET_COLUMN, row, 1, true))?;
-            }
             return Ok(());
         }
 

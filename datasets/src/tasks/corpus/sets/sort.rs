@@ -14,8 +14,8 @@ const MAX_DIGIT_BITS: u32 = 12;
 /// Records in the order of their keys.
 pub(super) struct Run<'a, T> {
     pub records: &'a mut [T],
-    /// Whether these are only some records of a single key. Otherwise they are all those of a range of keys.
-    pub is_piece: bool,
+    /// If these are only some records of a single key, the number of all. Otherwise they are all those of a range of keys.
+    pub piece_of: Option<u64>,
 }
 
 type Visit<'a, W, T> = dyn Fn(&mut W, Run<'_, T>) -> io::Result<()> + Sync + 'a;
@@ -69,7 +69,7 @@ impl<W: Send, T: Record> Sort<'_, W, T> {
         self.job.run(&mut sorters, partitions.len(), |(worker, sorter), task| {
             source.read_all(&partitions[task], &mut sorter.records)?;
             sorter.sort(&partitions[task]);
-            (self.visit)(worker, Run { records: &mut sorter.records, is_piece: false })?;
+            (self.visit)(worker, Run { records: &mut sorter.records, piece_of: None })?;
             self.job.advance(sorter.records.len());
             Ok(())
         })
@@ -84,7 +84,7 @@ impl<W: Send, T: Record> Sort<'_, W, T> {
         let unread = Mutex::new(partition);
         self.job.run(workers, partition.chunks, |worker, _| {
             let mut records = source.take_chunk(&unread)?;
-            (self.visit)(worker, Run { records: &mut records, is_piece: true })?;
+            (self.visit)(worker, Run { records: &mut records, piece_of: Some(partition.records) })?;
             self.job.advance(records.len());
             Ok(())
         })
@@ -92,7 +92,7 @@ impl<W: Send, T: Record> Sort<'_, W, T> {
 
     fn split(&self, source: &Partitions<T>, partition: Partition) -> Result<Partitions<T>, SetError> {
         let keys = partition.min_key..=partition.max_key;
-        let parts = Partitions::new(self.job.sets.folder(), &self.job.limits, keys, partition.records)?;
+        let parts = Partitions::new(&self.job.sets, &self.job.limits, keys, partition.records)?;
         let mut outboxes = self.job.workers(|| parts.outbox());
 
         let unread = Mutex::new(partition);

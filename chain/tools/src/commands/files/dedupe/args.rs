@@ -22,8 +22,8 @@ pub struct DedupeArgs {
     /// Rows are duplicates with a score of at least T, or for l2 and hamming a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
     pub(super) threshold: Threshold,
-    /// How to compare rows [default: cosine, or jaccard with --sets or --shingles]. A table of fewer than 64 numeric
-    /// columns has no default.
+    /// How to compare rows [default: cosine, or jaccard for sets and shingles]. A table of fewer than 64 numeric columns
+    /// has no default.
     #[arg(long)]
     pub(super) metric: Option<MetricArg>,
     /// Keep one row of each chain of neighbours, however far apart its ends are.

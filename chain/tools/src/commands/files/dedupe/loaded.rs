@@ -1,15 +1,15 @@
 //! `dedupe` on an input that is loaded as one table. Dense vectors may lie in a scratch file.
 
-use tensor_datasets::files::Extent;
+use tensor_datasets::files::{Extent, Texts};
 use tensor_datasets::tasks::corpus::{Corpus, CorpusError, NumberedCorpus};
-use tensor_datasets::tasks::{self, DuplicateOptions, Duplicates, FoundDuplicates, Limits};
-use tensor_datasets::text_warnings;
+use tensor_datasets::tasks::{self, ComparedTexts, DuplicateOptions, Duplicates, FoundDuplicates, Limits};
+use tensor_datasets::{DEFAULT_SHINGLE_WORDS, ShingleOptions, TextTable};
 use tensor_kernels::{Control, Threshold};
 
 use super::Job;
 use super::listing::{ListedRow, Listing};
 use super::outputs::{KeptRows, Outputs, allow_closed_pipe};
-use crate::commands::files::comparison::{self, Comparison, MetricArg};
+use crate::commands::files::comparison::{self, Comparison, Criteria, MetricArg};
 use crate::commands::files::copy;
 use crate::commands::files::destination::Destination;
 use crate::commands::files::input::Input;
@@ -79,7 +79,7 @@ fn dedupe(
     outputs: Outputs,
     explanation: &str,
 ) -> Result<(), Failure> {
-    let Job { config, args, criteria, .. } = job;
+    let Job { config, args, .. } = job;
     let mut steps = Steps { config, whole: None };
     let (mut input, limits) = load(job, &mut steps, explanation)?;
     if args.metric.is_none() && input.texts().is_none() {
@@ -89,7 +89,12 @@ fn dedupe(
         copy::check_format(&input, out)?;
     }
 
-    let found = compare(job, &input, &limits, &steps)?;
+    let mut criteria = job.criteria;
+    if input.has_shingles() {
+        criteria.metric = args.metric.unwrap_or(MetricArg::Jaccard);
+    }
+    let found = compare(job, criteria, &input, &limits, &steps)?;
+    input.texts.iter_mut().for_each(Texts::escape_nested);
     outputs.check_dropped_rows(found.duplicates.removed().count())?;
     if let Some(report) = &outputs.report {
         write_report(report, &input, &found.duplicates, criteria.metric, args.threshold)?;
@@ -181,41 +186,50 @@ fn load(job: &Job<'_>, steps: &mut Steps<'_>, explanation: &str) -> Result<(Inpu
     Ok((input, limits))
 }
 
-fn compare(job: &Job<'_>, input: &Input, limits: &Limits, steps: &Steps<'_>) -> Result<Found, Failure> {
+fn compare(
+    job: &Job<'_>,
+    criteria: Criteria,
+    input: &Input,
+    limits: &Limits,
+    steps: &Steps<'_>,
+) -> Result<Found, Failure> {
     let Job { config, args, .. } = job;
     let blocks = args.block.for_pairs(config, input, None)?;
-    let mut options = DuplicateOptions::new(job.criteria.pair_options(args.threshold));
+    let mut options = DuplicateOptions::new(criteria.pair_options(args.threshold));
     options.chains = args.chains;
     options.count_pairs = false;
     options.nearest = args.removed_nearest;
 
     let (control, progress) = steps.next("joining", JOINING_SHARE);
-    let comparison = Comparison::under(&control, config, &job.kernels, job.criteria, input, None);
-    let FoundDuplicates { duplicates, nearest, outcome, .. } = tasks::duplicates_within(
-        &comparison.kernels,
-        &comparison,
-        input.view(),
-        Some(&blocks),
-        &options,
-        limits,
-    )?;
-    drop(progress);
-    let summary = comparison.conclude(&outcome);
+    let comparison = Comparison::under(&control, config, &job.kernels, criteria, input, None);
+    let kernels = &comparison.kernels;
+    let shingle_metric = args.metric.unwrap_or(MetricArg::Jaccard);
+    let FoundDuplicates { duplicates, nearest, outcome, .. } = match &input.texts {
+        Some(texts) if !args.input.reads_sets() => {
+            let cells = texts.all_cells().map_err(input.too_large())?;
+            let mut is_long = input.is_long.clone();
+            is_long.resize(input.rows(), input.has_shingles());
+            let mut shingles = ShingleOptions::new(args.sets.shingles.unwrap_or(DEFAULT_SHINGLE_WORDS));
+            shingles.fold_accents = args.input.fold_accents;
+            shingles.threads = config.threads;
 
-    let of_passage = || {
-        let texts = input.texts().filter(|_| !args.input.reads_sets())?;
-        duplicates.shared_passage_warning(input.view(), &|row| texts[row].clone())
+            let texts = ComparedTexts {
+                table: TextTable::new(&cells, texts.width()),
+                is_long: &is_long,
+                terms: input.view(),
+                whole_numbers: !args.sets.split_numbers,
+                shingles,
+                shingle_metric: shingle_metric.into(),
+            };
+            tasks::text_duplicates(kernels, &comparison, texts, &blocks, &options)?
+        }
+        _ => tasks::duplicates_within(kernels, &comparison, input.view(), Some(&blocks), &options, limits)?,
     };
-    input.add_warnings(config, of_passage());
-    if let Some(texts) = &input.texts
-        && !args.input.reads_sets()
-        && !input.has_shingles()
-    {
-        let cells = |row| texts.cells_of(row).collect();
-        input.add_warnings(
-            config,
-            text_warnings::of_dropped_rows(duplicates.removed(), cells, config.threads),
-        );
+    drop(progress);
+
+    let mut summary = comparison.conclude(&outcome);
+    if !input.is_long.is_empty() && shingle_metric != criteria.metric {
+        summary.long_text_metric = Some(shingle_metric);
     }
     Ok(Found { duplicates, nearest, summary })
 }

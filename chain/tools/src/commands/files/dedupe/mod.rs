@@ -34,6 +34,13 @@ struct Job<'a> {
 pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
     metric.check(args.threshold)?;
+    if args.input.reads_words() && metric != MetricArg::L2 && args.threshold.to_f64() <= 0.0 {
+        let message = format!(
+            "--threshold {}: any two texts reach it, so nearly all would be dropped; choose one above 0, such as 0.8",
+            args.threshold
+        );
+        return Err(Failure::new(Exit::Usage, message));
+    }
     let criteria = Criteria { metric, threshold: Some(args.threshold), recall: args.recall.target()? };
     let job = Job { config, args, kernels: device::open(config)?, criteria };
 
@@ -75,7 +82,13 @@ impl Job<'_> {
     fn loading(&self) -> Loading<'_> {
         let args = self.args;
         let loading = Loading::new(&args.input, &args.files[0], &args.block.block);
-        Loading { more_paths: &args.files[1..], ..loading.with_sets(&args.sets, self.criteria.metric) }
+        let shingles_long_texts = args.input.leaves_score_open() && self.criteria.metric.suits_either_score();
+        Loading {
+            more_paths: &args.files[1..],
+            shingles_long_texts,
+            escapes_texts: false,
+            ..loading.with_sets(&args.sets, self.criteria.metric)
+        }
     }
 
     /// Whether the rows are numbers, which may turn out to be sparse, and the metric suits dense ones.

@@ -65,8 +65,6 @@ pub(super) fn write(
 
     outputs.check_dropped_rows(found.dropped().count())?;
     let failure = |error| job.failure(error);
-    let warning = found.shared_passage_warning(&monitor.control.part(0.0)).map_err(failure)?;
-    monitor.add_warnings(warning.as_slice());
     if let Some(report) = &outputs.report {
         let title = format!("Duplicates in {}", monitor.path.display());
         report.write_text(&found.report(&title, &monitor.control.part(REPORT_SHARE)).map_err(failure)?)?;

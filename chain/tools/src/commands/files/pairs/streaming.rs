@@ -148,13 +148,14 @@ impl<'a> Plan<'a> {
     }
 
     /// Says what the second file holds, as for a join in memory.
-    fn input_of(&self, job: &Job<'_>, others: Texts) -> Result<Input, Failure> {
+    fn input_of(&self, job: &Job<'_>, mut others: Texts) -> Result<Input, Failure> {
         let mut options = self.options.shingles;
         options.threads = job.config.threads;
         let rows = shingles(&others.texts, &options)
             .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", self.other.display())))?;
 
-        let input = Input::from_texts(job.config, self.other, others, rows, SHINGLES);
+        others.escape_nested();
+        let input = Input::from_texts(job.config, self.other, others, rows, SHINGLES, Vec::new());
         input.add_warnings(job.config, input.text_gaps.warnings());
         if self.score == SetScore::Jaccard {
             input.warn_of_zero_rows(job.config);

@@ -2,9 +2,11 @@
 
 mod partitions;
 mod reader;
+mod scratch;
 mod store;
 
 pub(super) use self::partitions::{Outbox, Partition, Partitions, Record};
-pub(super) use self::reader::{OwnedSet, SetReader};
-pub(super) use self::store::StoredSets;
+pub(super) use self::reader::{OwnedSet, SetLocation, SetReader};
+pub(super) use self::scratch::Scratch;
 pub(crate) use self::store::{BatchPosition, SetBatch, SetStore};
+pub(super) use self::store::{Fingerprint, StoredSets};

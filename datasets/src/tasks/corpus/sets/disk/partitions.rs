@@ -5,12 +5,11 @@
 use std::io;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
-use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytemuck::{Pod, Zeroable};
 
-use crate::scratch::ScratchFile;
+use super::{Scratch, StoredSets};
 use crate::tasks::corpus::sets::limits::Limits;
 
 /// A partition of this size is sorted within a core's cache.
@@ -48,7 +47,7 @@ pub struct Partition {
 pub struct Outbox<T>(Vec<Vec<T>>);
 
 pub struct Partitions<T> {
-    file: ScratchFile,
+    file: Scratch,
     partitions: Vec<Mutex<Partition>>,
     first_key: u32,
     /// Partitions for each key, times 2³².
@@ -59,14 +58,19 @@ pub struct Partitions<T> {
 
 impl<T: Record> Partitions<T> {
     /// Prepares for about this many records, spread evenly over the keys.
-    pub fn new(folder: &Path, limits: &Limits, keys: RangeInclusive<u32>, records: u64) -> io::Result<Self> {
+    pub fn new(
+        sets: &StoredSets,
+        limits: &Limits,
+        keys: RangeInclusive<u32>,
+        records: u64,
+    ) -> io::Result<Self> {
         let ideal = records * size_of::<T>() as u64 / IDEAL_PARTITION_BYTES.min(limits.sort_bytes as u64 / 2);
         let count = ideal.max(MIN_PARTITIONS).min(limits.partitions as u64);
         let chunk_bytes = (limits.outbox_bytes / count as usize).min(MAX_CHUNK_BYTES);
         let empty =
             Partition { records: 0, chunks: 0, min_key: u32::MAX, max_key: 0, last: ChunkPointer::zeroed() };
         Ok(Self {
-            file: ScratchFile::new(folder)?,
+            file: sets.new_scratch()?,
             partitions: (0..count).map(|_| Mutex::new(empty)).collect(),
             first_key: *keys.start(),
             scale: (count << 32) / (u64::from(keys.end() - keys.start()) + 1),

@@ -4,7 +4,8 @@ use std::io;
 
 use bytemuck::Zeroable;
 
-use super::store::{RowHeader, StoredSets};
+use super::store::{Fingerprint, RowHeader, StoredSets};
+use crate::text::conditions::Wording;
 
 const PAGE_BYTES: usize = 2048;
 const MIN_PAGES: usize = 16;
@@ -14,7 +15,17 @@ pub struct SetLocation {
     /// The number of columns.
     pub size: u32,
     hashes: u32,
+    /// The length of the list of its messages.
+    pub messages: u32,
+    pub fingerprint: Fingerprint,
     offset: u64,
+}
+
+impl SetLocation {
+    /// The columns of the text and of its messages.
+    pub const fn words(self) -> u32 {
+        self.size + self.messages
+    }
 }
 
 /// The buffers that a [`ShingleSet`](crate::text::shingles::ShingleSet) is read back into.
@@ -22,6 +33,13 @@ pub struct SetLocation {
 pub struct OwnedSet {
     pub columns: Vec<u32>,
     pub hashes: Vec<u64>,
+    pub messages: Vec<u32>,
+}
+
+impl OwnedSet {
+    pub fn wording(&self) -> Wording<'_> {
+        Wording { columns: &self.columns, messages: &self.messages }
+    }
 }
 
 pub struct SetReader<'a> {
@@ -56,7 +74,8 @@ impl<'a> SetReader<'a> {
         self.read_bytes(batch.headers_offset + skipped, bytemuck::bytes_of_mut(&mut header))?;
 
         let offset = batch.words_offset + u64::from(header.start) * size_of::<u32>() as u64;
-        Ok(SetLocation { size: header.columns, hashes: header.hashes, offset })
+        let RowHeader { columns, hashes, messages, fingerprint, .. } = header;
+        Ok(SetLocation { size: columns, hashes, messages, fingerprint, offset })
     }
 
     pub fn read_columns(&mut self, location: SetLocation, columns: &mut Vec<u32>) -> io::Result<()> {
@@ -69,7 +88,11 @@ impl<'a> SetReader<'a> {
 
         let offset = location.offset + size_of_val(set.columns.as_slice()) as u64;
         set.hashes.resize(location.hashes as usize, 0);
-        self.read_bytes(offset, bytemuck::cast_slice_mut(&mut set.hashes))
+        self.read_bytes(offset, bytemuck::cast_slice_mut(&mut set.hashes))?;
+
+        let offset = offset + size_of_val(set.hashes.as_slice()) as u64;
+        set.messages.resize(location.messages as usize, 0);
+        self.read_bytes(offset, bytemuck::cast_slice_mut(&mut set.messages))
     }
 
     fn read_bytes(&mut self, mut offset: u64, mut bytes: &mut [u8]) -> io::Result<()> {

@@ -4,10 +4,11 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError, RwLock};
 
 use bytemuck::{Pod, Zeroable};
 
+use super::Scratch;
 use crate::scratch::ScratchFile;
 use crate::tasks::corpus::sets::error::SetError;
 use crate::tasks::corpus::sets::jaccard::MAX_SIZE;
@@ -20,13 +21,18 @@ pub(crate) struct BatchPosition {
     pub batch: u32,
 }
 
-/// Where a set starts among the words of its batch, and how many columns and then hashes follow.
+/// The first 96 bits of [`ShingleSet::fingerprint`].
+pub type Fingerprint = [u32; 3];
+
+/// Where a set starts among the words of its batch, and the lengths of the three lists that follow.
 #[derive(Debug, Clone, Copy, Pod, Zeroable)]
 #[repr(C)]
 pub(super) struct RowHeader {
     pub start: u32,
     pub columns: u32,
     pub hashes: u32,
+    pub messages: u32,
+    pub fingerprint: Fingerprint,
 }
 
 /// The sets of consecutive rows.
@@ -38,14 +44,18 @@ pub(crate) struct SetBatch {
 
 impl SetBatch {
     pub(crate) fn push(&mut self, set: ShingleSet<'_>) {
+        let fingerprint = set.fingerprint();
         // The store refuses a batch in which these numbers overflow.
         self.headers.push(RowHeader {
             start: self.words.len() as u32,
             columns: set.columns.len() as u32,
             hashes: set.hashes.len() as u32,
+            messages: set.messages.len() as u32,
+            fingerprint: [0, 32, 64].map(|shift| (fingerprint >> shift) as u32),
         });
         self.words.extend_from_slice(set.columns);
         self.words.extend_from_slice(bytemuck::cast_slice(set.hashes));
+        self.words.extend_from_slice(set.messages);
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -70,7 +80,7 @@ pub(super) struct StoredBatch {
 /// Collects the sets of a corpus from any number of threads. It buffers nothing.
 #[derive(Debug)]
 pub(crate) struct SetStore {
-    file: ScratchFile,
+    file: Scratch,
     budget: u64,
     batches: Mutex<Vec<StoredBatch>>,
     columns: AtomicU64,
@@ -79,12 +89,16 @@ pub(crate) struct SetStore {
 impl SetStore {
     /// `budget` is the bytes of memory for the search.
     pub(crate) fn new(scratch: &Path, budget: u64) -> io::Result<Self> {
-        Ok(Self {
-            file: ScratchFile::new(scratch)?,
-            budget,
-            batches: Mutex::default(),
-            columns: AtomicU64::new(0),
-        })
+        Ok(Self::with_file(Scratch::File(ScratchFile::new(scratch)?), budget))
+    }
+
+    /// Holds in memory what would go to scratch files, outside the budget.
+    pub(crate) fn in_memory(budget: u64) -> Self {
+        Self::with_file(Scratch::Memory(RwLock::default()), budget)
+    }
+
+    fn with_file(file: Scratch, budget: u64) -> Self {
+        Self { file, budget, batches: Mutex::default(), columns: AtomicU64::new(0) }
     }
 
     pub(crate) const fn budget(&self) -> u64 {
@@ -127,7 +141,7 @@ impl SetStore {
 
 /// All sets, with their rows numbered.
 pub struct StoredSets {
-    pub(super) file: ScratchFile,
+    pub(super) file: Scratch,
     pub(super) batches: Vec<StoredBatch>,
     pub rows: u32,
     /// The sum of the sets' sizes.
@@ -135,8 +149,8 @@ pub struct StoredSets {
 }
 
 impl StoredSets {
-    pub fn folder(&self) -> &Path {
-        self.file.folder()
+    pub fn new_scratch(&self) -> io::Result<Scratch> {
+        self.file.sibling()
     }
 
     pub fn batch_count(&self) -> usize {

@@ -1,7 +1,9 @@
-//! The last pass: decides the rows in order, a segment at a time, against an index of the kept rows.
+//! Decides the rows in order, a segment at a time, against an index of the kept rows.
 //!
 //! Dropped rows are not indexed, so a crowd of copies takes linear time. When the index is full, all later rows are
 //! compared with it, and the next round begins with an empty one.
+//!
+//! A [`survey`] goes first. It takes the same steps, but drops nothing, so it meets any pair that the decision can.
 
 mod index;
 mod planes;
@@ -10,18 +12,22 @@ mod probe;
 mod verify;
 mod window;
 
+use std::io;
 use std::ops::Range;
 use std::sync::OnceLock;
 
 use self::index::Index;
 use self::probe::Prober;
-use self::verify::{SetPair, Verifier};
+use self::verify::{SetPair, Stage, Verifier};
+use super::bits::Bits;
 use super::candidates::{Candidate, Candidates, IndexDemand};
+use super::counts::Counts;
+use super::disk::Scratch;
 use super::dropped::{DropLog, Match};
 use super::error::{BudgetWarning, SetError};
 use super::job::{Job, share};
 use super::long_rows::LongRows;
-use crate::scratch::{ScratchFile, Segment};
+use crate::scratch::Segment;
 
 /// So many rounds get a warning.
 const MANY_ROUNDS: u64 = 32;
@@ -30,43 +36,69 @@ const FEW_ROUNDS: u64 = 4;
 /// Several tasks even out the workers' loads, and few keep neighbouring rows in one worker's cache.
 const TASKS_PER_WORKER: usize = 8;
 
-pub(super) fn decide(job: &Job<'_>, candidates: Candidates) -> Result<DropLog, SetError> {
+/// The rows that the decision must look at. Either set may have more.
+pub(super) struct Survey {
+    /// The rows that reach the threshold with an earlier one.
+    paired: Bits,
+    /// Those that need counts: they have a passage that such a row lacks, or lie in a crowd.
+    pub wanted: Bits,
+}
+
+pub(super) fn survey(job: &Job<'_>, candidates: &Candidates) -> Result<Survey, SetError> {
+    let survey = Survey { paired: Bits::new(job.sets.rows), wanted: Bits::new(job.sets.rows) };
+    job.begin_pass(share::SURVEY, words_in(&candidates.segments));
+    run(job, candidates, Stage::Survey(&survey), &DropLog::new(job)?)?;
+    Ok(survey)
+}
+
+pub(super) fn decide(
+    job: &Job<'_>,
+    candidates: &Candidates,
+    survey: &Survey,
+    counts: &Counts,
+) -> Result<DropLog, SetError> {
     let log = DropLog::new(job)?;
-    let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
+    let stage = Stage::Decision(survey, counts);
     job.begin_pass(share::ORDERED, words_in(&candidates.segments));
-    let mut pass = Pass {
-        job,
-        log: &log,
-        file: &candidates.file,
-        probers: job.workers(|| Prober::new(job, &log, Verifier::new(job, &long_rows))),
-        index: Index::new(job, candidates.demand),
-        segment_index: Index::new(job, IndexDemand::default()),
-    };
-    pass.run_rounds(&candidates.segments)?;
+    run(job, candidates, stage, &log)?;
+    drop_copies(job, stage, &log)?;
     Ok(log)
 }
 
-/// The answer at the threshold 0, which any two sets reach.
-pub(super) fn keep_only_first(job: &Job<'_>) -> Result<DropLog, SetError> {
-    let log = DropLog::new(job)?;
+fn run(job: &Job<'_>, candidates: &Candidates, stage: Stage<'_>, log: &DropLog) -> Result<(), SetError> {
     let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
-    let mut verifiers = job.workers(|| Verifier::new(job, &long_rows));
+    let mut pass = Pass {
+        job,
+        log,
+        stage,
+        file: &candidates.file,
+        probers: job.workers(|| Prober::new(job, log, Verifier::new(job, stage, &long_rows))),
+        index: Index::new(job, candidates.demand),
+        segment_index: Index::new(job, IndexDemand::default()),
+    };
+    pass.run_rounds(&candidates.segments)
+}
 
-    job.begin_pass(share::ORDERED, job.sets.batch_count() as u64);
+/// Drops each copy for its original, or for the row that is kept in its place.
+fn drop_copies(job: &Job<'_>, stage: Stage<'_>, log: &DropLog) -> Result<(), SetError> {
+    let long_rows = LongRows::new(&job.limits, SetPair::BYTES_PER_COLUMN);
+    let mut verifiers = job.workers(|| Verifier::new(job, stage, &long_rows));
     job.run(&mut verifiers, job.sets.batch_count(), |verifier, batch| {
-        for row in job.sets.rows_of(batch).filter(|&row| row > 0) {
-            log.drop_rows(verifier.compare(row, 0)?.as_slice())?;
+        let mut matches = Vec::new();
+        for row in job.sets.rows_of(batch).filter(|&row| job.copies.contains(row)) {
+            let (original, earlier) = job.copies.original_and_kept(row);
+            let score = if original == earlier { Some(1.0) } else { verifier.score(original, earlier)? };
+            matches.extend(score.map(|score| Match { row, earlier, score }));
         }
-        job.advance(1);
-        Ok(())
-    })?;
-    Ok(log)
+        Ok(log.drop_rows(&matches)?)
+    })
 }
 
 struct Pass<'a> {
     job: &'a Job<'a>,
     log: &'a DropLog,
-    file: &'a ScratchFile,
+    stage: Stage<'a>,
+    file: &'a Scratch,
     probers: Vec<Prober<'a>>,
     /// The kept rows of this round's earlier segments.
     index: Index,
@@ -83,7 +115,7 @@ impl Pass<'_> {
             let (done, left) = segments.split_at(indexed);
             rounds += 1;
             let expected_rounds = rounds + words_in(left).div_ceil(words_in(done));
-            if expected_rounds >= MANY_ROUNDS && !has_warned {
+            if expected_rounds >= MANY_ROUNDS && !has_warned && self.drops_rows() {
                 self.warn(expected_rounds);
                 has_warned = true;
             }
@@ -105,7 +137,8 @@ impl Pass<'_> {
             rows.retain(|candidate| self.log.is_kept(candidate.row));
 
             let earlier = first_row..segment.first_row;
-            self.log.drop_rows(&first_matches(self.job, &mut self.probers, &self.index, &rows, earlier)?)?;
+            let matches = first_matches(self.job, &mut self.probers, &self.index, &rows, earlier)?;
+            drop_rows(self.job, self.log, &matches)?;
             rows.retain(|candidate| self.log.is_kept(candidate.row));
 
             self.decide_within_segment(&rows, segment.first_row)?;
@@ -122,18 +155,21 @@ impl Pass<'_> {
     /// All workers look for matches as if each of the rows were kept. Only a row whose match then turns out to be
     /// dropped needs another search, and only that runs on one thread.
     fn decide_within_segment(&mut self, rows: &[Candidate<'_>], first_row: u32) -> Result<(), SetError> {
+        if !rows.iter().any(|candidate| self.stage.examines(candidate.row)) {
+            return Ok(());
+        }
         self.segment_index.replace(rows);
         let index = &self.segment_index;
 
         for found in first_matches(self.job, &mut self.probers, index, rows, first_row..u32::MAX)? {
             if self.log.is_kept(found.earlier) {
-                self.log.drop_rows(&[found])?;
+                drop_rows(self.job, self.log, &[found])?;
                 continue;
             }
 
             let candidate = &rows[rows.partition_point(|candidate| candidate.row < found.row)];
             let next = self.probers[0].first_match(candidate, index, found.earlier + 1..found.row)?;
-            self.log.drop_rows(next.as_slice())?;
+            drop_rows(self.job, self.log, next.as_slice())?;
         }
         Ok(())
     }
@@ -146,8 +182,12 @@ impl Pass<'_> {
             for candidate in Candidate::all_in(&words).filter(|candidate| self.log.is_kept(candidate.row)) {
                 matches.extend(prober.first_match(&candidate, &self.index, round.clone())?);
             }
-            Ok(self.log.drop_rows(&matches)?)
+            Ok(drop_rows(self.job, self.log, &matches)?)
         })
+    }
+
+    const fn drops_rows(&self) -> bool {
+        matches!(self.stage, Stage::Decision(..))
     }
 
     fn warn(&self, rounds: u64) {
@@ -155,6 +195,11 @@ impl Pass<'_> {
         let suggested_budget = budget.saturating_mul(rounds.div_ceil(FEW_ROUNDS).next_power_of_two());
         (self.job.warn)(BudgetWarning { budget, rounds, suggested_budget });
     }
+}
+
+fn drop_rows(job: &Job<'_>, log: &DropLog, matches: &[Match]) -> io::Result<()> {
+    matches.iter().for_each(|found| job.copies.replace(found.row, found.earlier));
+    log.drop_rows(matches)
 }
 
 /// The first match of each row among the `earlier` rows, ascending by row.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::index::Index;
 use super::planes::{Probe, SizeClass};
-use super::verify::Verifier;
+use super::verify::{Stage, Verifier};
 use super::window::Window;
 use crate::tasks::corpus::sets::candidates::Candidate;
 use crate::tasks::corpus::sets::dropped::{DropLog, Match};
@@ -23,6 +23,13 @@ const PLANE_BITS_PER_POSTING: usize = 256;
 const CHUNK_OVERHEAD_COLUMNS: usize = 16;
 /// Comparing two sets takes about as long as counting so many postings.
 const POSTINGS_PER_COMPARISON: usize = 256;
+/// A row lies in a crowd if its lists have more postings than this, and so many more for each of its columns.
+const CROWD_POSTINGS: usize = 128;
+const CROWD_POSTINGS_PER_COLUMN: usize = 2;
+/// Fewer postings do not repay reading a row's counts.
+const MIN_POSTINGS_FOR_EVIDENCE: usize = 16;
+/// The evidence is followed if it leads to at most one row for so many postings.
+const POSTINGS_PER_ROW_WITH_EVIDENCE: usize = 8;
 
 /// One worker's buffers.
 pub(super) struct Prober<'a> {
@@ -34,10 +41,10 @@ pub(super) struct Prober<'a> {
     open_slots: Vec<u32>,
 }
 
-/// What a search in the bit planes came to.
-enum PlaneSearch {
+/// What a search that avoids the posting lists came to.
+enum Search {
     Done(Option<Match>),
-    /// The posting lists are faster, or the planes lack rows.
+    /// The posting lists are faster, or this way does not reach all rows.
     Declined,
 }
 
@@ -93,6 +100,9 @@ impl<'a> Prober<'a> {
         index: &Index,
         mut rows: Range<u32>,
     ) -> Result<Option<Match>, SetError> {
+        if !self.verifier.stage.examines(candidate.row) {
+            return Ok(None);
+        }
         let jaccard = self.job.jaccard;
         let shape = jaccard.shape(candidate.size);
         let mut direct_match = None;
@@ -122,7 +132,10 @@ impl<'a> Prober<'a> {
         let mut lists = Lists::new(candidate, index);
         lists.leading.push(&linked_slots);
         let postings: usize = lists.leading.iter().map(|list| list.len()).sum();
-        if let PlaneSearch::Done(found) = self.first_in_planes(candidate, index, &rows, postings)? {
+        if let Search::Done(found) = self.first_in_crowd(candidate, &rows, postings)? {
+            return Ok(found.or(direct_match));
+        }
+        if let Search::Done(found) = self.first_in_planes(candidate, index, &rows, postings)? {
             return Ok(found.or(direct_match));
         }
 
@@ -136,6 +149,49 @@ impl<'a> Prober<'a> {
         Ok(found.or(direct_match))
     }
 
+    /// Avoids a walk over so many `postings`. Many of their rows may reach the threshold and yet be no match, but a match
+    /// has some of this row's rare shingles. A survey only asks for the counts that tell which those are.
+    fn first_in_crowd(
+        &mut self,
+        candidate: &Candidate<'_>,
+        rows: &Range<u32>,
+        postings: usize,
+    ) -> Result<Search, SetError> {
+        if let Stage::Survey(survey) = self.verifier.stage {
+            if postings > CROWD_POSTINGS + CROWD_POSTINGS_PER_COLUMN * candidate.size as usize {
+                survey.paired.insert(candidate.row);
+                survey.wanted.insert(candidate.row);
+            }
+            return Ok(if survey.wanted.contains(candidate.row) {
+                Search::Done(None)
+            } else {
+                Search::Declined
+            });
+        }
+        if postings < MIN_POSTINGS_FOR_EVIDENCE {
+            return Ok(Search::Declined);
+        }
+
+        let Some(mut others) = self.verifier.rows_with_evidence(candidate.row, postings)? else {
+            return Ok(Search::Declined);
+        };
+        #[cfg(test)]
+        self.job.count_steps(others.len());
+        others.retain(|&row| rows.contains(&row) && self.log.is_kept(row));
+        others.sort_unstable();
+        others.dedup();
+        if POSTINGS_PER_ROW_WITH_EVIDENCE * others.len() > postings {
+            return Ok(Search::Declined);
+        }
+
+        for earlier in others {
+            if let Some(found) = self.verifier.compare(candidate.row, earlier)? {
+                return Ok(Search::Done(Some(found)));
+            }
+        }
+        Ok(Search::Done(None))
+    }
+
     /// Counts the shared columns in the bit planes, for as long as that costs less than so many `postings`.
     fn first_in_planes(
         &mut self,
@@ -143,14 +199,14 @@ impl<'a> Prober<'a> {
         index: &Index,
         rows: &Range<u32>,
         postings: usize,
-    ) -> Result<PlaneSearch, SetError> {
+    ) -> Result<Search, SetError> {
         let Some(classes) = index.planes().and_then(|planes| planes.partners_of(candidate.size)) else {
-            return Ok(PlaneSearch::Declined);
+            return Ok(Search::Declined);
         };
         let columns = candidate.core.len() + candidate.rest.len() + CHUNK_OVERHEAD_COLUMNS;
         let bits = columns * classes.clone().map(SizeClass::padded_rows).sum::<usize>();
         let Some(mut allowance) = postings.checked_sub(bits / PLANE_BITS_PER_POSTING) else {
-            return Ok(PlaneSearch::Declined);
+            return Ok(Search::Declined);
         };
         self.job.check_cancelled()?;
 
@@ -177,7 +233,7 @@ impl<'a> Prober<'a> {
                 #[cfg(test)]
                 self.job.count_steps(tested as _);
                 let Some(left) = allowance.checked_sub(tested) else {
-                    return Ok(PlaneSearch::Declined);
+                    return Ok(Search::Declined);
                 };
                 allowance = left;
 
@@ -200,12 +256,12 @@ impl<'a> Prober<'a> {
                     }
                     match allowance.checked_sub(POSTINGS_PER_COMPARISON) {
                         Some(left) => allowance = left,
-                        None => return Ok(PlaneSearch::Declined),
+                        None => return Ok(Search::Declined),
                     }
                 }
             }
         }
-        Ok(PlaneSearch::Done(first))
+        Ok(Search::Done(first))
     }
 
     /// Tests every indexed row, where the lists are longer than the index.

@@ -1,6 +1,7 @@
 //! Runs the search on generated sets, with limits so small that every path is taken.
 
 mod answers;
+mod conditions;
 mod resources;
 
 use std::sync::Mutex;
@@ -12,6 +13,8 @@ use super::*;
 use crate::text::shingles::{SMALL_SET, ShingleSet};
 
 const BATCH_ROWS: usize = 37;
+/// No row has a passage of shingles this long, so the score alone decides.
+const NO_PASSAGES: NonZeroUsize = NonZeroUsize::MAX;
 
 /// The whole hashes of a row's shingles.
 type Row = Vec<u64>;
@@ -69,7 +72,11 @@ fn distinct<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
 fn set_of(row: &Row) -> disk::OwnedSet {
     let columns = distinct(row.iter().map(|hash| (hash >> 32) as u32 % u32::MAX));
     let hashes = distinct(row.iter().copied());
-    disk::OwnedSet { columns, hashes: if hashes.len() <= SMALL_SET { hashes } else { Vec::new() } }
+    disk::OwnedSet {
+        columns,
+        hashes: if hashes.len() <= SMALL_SET { hashes } else { Vec::new() },
+        messages: Vec::new(),
+    }
 }
 
 /// Appends the batches backwards, with empty ones between them.
@@ -81,7 +88,7 @@ fn store_of(rows: &[Row], folder: &std::path::Path) -> SetStore {
         store.append(BatchPosition { shard: shard as u32, batch: 5 }, &sets).unwrap();
         for mut set in rows.iter().map(set_of) {
             set.columns.sort_unstable_by_key(|column| column.reverse_bits());
-            sets.push(ShingleSet { columns: &set.columns, hashes: &set.hashes });
+            sets.push(ShingleSet { columns: &set.columns, hashes: &set.hashes, messages: &[] });
         }
         store.append(BatchPosition { shard: shard as u32, batch: 2 }, &sets).unwrap();
     }
@@ -99,18 +106,23 @@ fn roomy_limits() -> Limits {
 }
 
 fn search(rows: &[Row], threshold: &str, limits: Limits) -> Outcome {
+    search_store(store_of(rows, &std::env::temp_dir()), threshold, NO_PASSAGES, limits)
+}
+
+fn search_store(store: SetStore, threshold: &str, shingle_words: NonZeroUsize, limits: Limits) -> Outcome {
     let control = Control::new();
     let warnings = Mutex::new(Vec::new());
     let warn = |warning| warnings.lock().unwrap().push(warning);
-    let sets = store_of(rows, &std::env::temp_dir()).finish().unwrap();
-    let job = Job::new(sets, threshold.parse().unwrap(), limits, &control, &warn);
+    let sets = store.finish().unwrap();
+    let rows = sets.rows as usize;
+    let job = Job::new(sets, threshold.parse().unwrap(), shingle_words, limits, &control, &warn);
     let pool = rayon::ThreadPoolBuilder::new().num_threads(limits.workers).build().unwrap();
     let found = pool.install(|| run_passes(&job)).unwrap();
 
     let dropped: Vec<_> = found.iter().map(Result::unwrap).collect();
-    assert_eq!(found.rows(), rows.len());
+    assert_eq!(found.rows(), rows);
     assert_eq!(found.count(), dropped.len());
-    assert!((0..rows.len()).filter(|&row| !found.is_kept(row)).eq(dropped.iter().map(|dropped| dropped.row)));
+    assert!((0..rows).filter(|&row| !found.is_kept(row)).eq(dropped.iter().map(|dropped| dropped.row)));
     assert_eq!(control.fraction(), 1.0);
     let warnings = warnings.lock().unwrap().clone();
     Outcome { dropped, steps: job.steps.into_inner(), warnings }

@@ -63,7 +63,7 @@ fn a_column_of_all_rows_is_sorted_within_the_limit() {
     let control = Control::new();
     let sets = store_of(&rows, &std::env::temp_dir()).finish().unwrap();
     let limits = Limits { sort_bytes: 2400, outbox_bytes: 2400, partitions: 4, ..roomy_limits() };
-    let job = Job::new(sets, "0.75".parse().unwrap(), limits, &control, &drop);
+    let job = Job::new(sets, "0.75".parse().unwrap(), NO_PASSAGES, limits, &control, &drop);
 
     let mut counts = job.workers(|| 0);
     let entries = prefixes::partition(&job).unwrap();
@@ -93,10 +93,10 @@ fn many_rounds_get_one_warning_with_a_budget_that_helps() {
 fn each_pass_can_be_cancelled_and_leaves_no_file() {
     let rows = pages(2000, 10, |_| 1);
     let folder = tempfile::tempdir().unwrap();
-    for finished_passes in 0..5 {
+    for finished_passes in 0..8 {
         let control = Control::new();
         let sets = store_of(&rows, folder.path()).finish().unwrap();
-        let job = Job::new(sets, "0.3".parse().unwrap(), roomy_limits(), &control, &drop);
+        let job = Job::new(sets, "0.3".parse().unwrap(), NO_PASSAGES, roomy_limits(), &control, &drop);
         let cancel_after = |passes: usize| {
             if passes == finished_passes {
                 control.cancel();
@@ -104,19 +104,28 @@ fn each_pass_can_be_cancelled_and_leaves_no_file() {
         };
         let run = || {
             cancel_after(0);
-            let entries = prefixes::partition(&job)?;
+            copies::find(&job)?;
             cancel_after(1);
-            let links = links::from_prefixes(&job, entries)?;
+            let entries = prefixes::partition(&job)?;
             cancel_after(2);
-            let candidates = candidates::from_links(&job, links)?;
+            let links = links::from_prefixes(&job, entries)?;
             cancel_after(3);
-            let log = ordered::decide(&job, candidates)?;
+            let candidates = candidates::from_links(&job, links)?;
             cancel_after(4);
+            let survey = ordered::survey(&job, &candidates)?;
+            cancel_after(5);
+            let counts = Counts::new(&job, &survey.wanted)?;
+            cancel_after(6);
+            let log = ordered::decide(&job, &candidates, &survey, &counts)?;
+            cancel_after(7);
             log.finish(&job)
         };
 
         assert_matches!(run(), Err(SetError::Cancelled), "{finished_passes}");
-        assert!(control.fraction() <= [0.0, 0.41, 0.65, 0.75, 0.99][finished_passes], "{finished_passes}");
+        assert!(
+            control.fraction() <= [0.0, 0.03, 0.32, 0.53, 0.62, 0.7, 0.9, 0.999][finished_passes],
+            "{finished_passes}"
+        );
         drop(job);
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);
     }
