@@ -23,6 +23,7 @@ mod kmeans;
 mod ledger;
 mod matching;
 mod memory;
+mod outputs;
 mod pools;
 mod read;
 mod recall;
@@ -78,6 +79,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(texts::text_gaps, module)?)?;
     module.add_function(wrap_pyfunction!(texts::tfidf, module)?)?;
     module.add_function(wrap_pyfunction!(texts::unmatched_keys, module)?)?;
+    module.add_function(wrap_pyfunction!(outputs::check_report, module)?)?;
     module.add_function(wrap_pyfunction!(read::files_of, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
     module.add_function(wrap_pyfunction!(read::read_texts, module)?)?;

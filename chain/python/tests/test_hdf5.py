@@ -154,14 +154,28 @@ def test_the_only_dense_matrix_is_read_beside_others_with_a_warning(path: Path) 
         np.testing.assert_array_equal(tc.read(path), ROWS)
 
 
-@pytest.mark.parametrize("command", ["search a.h5 a.h5 -k 1", "index build a.h5 --out a.index"])
-def test_a_metric_other_than_the_files_gets_a_warning(path: Path, command: str) -> None:
+@pytest.fixture
+def euclidean(path: Path) -> Path:
     with h5py.File(path, "w") as file:
         file["train"] = ROWS
         file.attrs["distance"] = "euclidean"
-    (warning,) = run(path.parent, command)["warnings"]
+    return path
+
+
+@pytest.mark.parametrize("command", ["search a.h5 a.h5 -k 1", "index build a.h5 --out a.index"])
+def test_the_files_metric_is_the_default(euclidean: Path, command: str) -> None:
+    found = run(euclidean.parent, command)
+    assert (found["metric"], found["warnings"]) == ("l2", [])
+    (warning,) = run(euclidean.parent, f"{command} --metric cosine")["warnings"]
     assert "`euclidean`, which is --metric l2" in warning
-    assert run(path.parent, f"{command} --metric l2")["warnings"] == []
+
+
+@pytest.mark.parametrize("command", ["search a.h5 a.h5", "pairs a.h5", "dedupe a.h5 --out kept.npy"])
+def test_a_threshold_needs_a_metric_if_the_files_is_not_cosine(euclidean: Path, command: str) -> None:
+    arguments = [*TOOLS, *command.split(), "--threshold", "0.99"]
+    done = subprocess.run(arguments, cwd=euclidean.parent, check=False, capture_output=True, text=True)
+    assert done.returncode == 2
+    assert "--metric l2 or --metric cosine" in done.stderr
 
 
 @pytest.mark.slow

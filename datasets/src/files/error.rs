@@ -337,10 +337,27 @@ impl Fault {
 /// The remedy for a file that is shorter than it says, or fails a checksum.
 pub(crate) const DAMAGED: &str = "the file is truncated or damaged: copy or save it again";
 
-/// Some damaged files make the libraries panic.
+/// The remedy for an error that a sound file may cause too, by a feature that the library does not know.
+pub(crate) const MAYBE_UNSUPPORTED: &str = "if another program reads the file, it uses a feature that is not supported \
+                                            here: save it again with that program's defaults. Otherwise copy it again";
+
+/// Some damaged files make the libraries panic, and so do some unknown features.
 pub(crate) fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(decode))
-        .unwrap_or_else(|_| Err(Fault::content(format!("damaged data; {DAMAGED}"))))
+        .unwrap_or_else(|_| Err(Fault::content(format!("the decoder has failed; {MAYBE_UNSUPPORTED}"))))
+}
+
+/// The library has one type for nearly all errors, so only the text shows those that no sound file has.
+#[cfg(feature = "parquet")]
+fn remedy_for_parquet(message: &str) -> &'static str {
+    let signs = ["Corrupt footer", "file too small", "checksum mismatch"];
+    if signs.iter().any(|sign| message.contains(sign)) { DAMAGED } else { MAYBE_UNSUPPORTED }
+}
+
+/// Such as one with a password, or with another compression than Deflate.
+fn is_unsupported_archive(error: &(dyn Error + 'static)) -> bool {
+    use zip::result::ZipError::{CompressionMethodNotSupported, UnsupportedArchive};
+    matches!(error.downcast_ref(), Some(UnsupportedArchive(_) | CompressionMethodNotSupported(_)))
 }
 
 #[cfg(feature = "parquet")]
@@ -355,9 +372,12 @@ impl<E: Into<FileError>> From<E> for Fault {
         let error = error.into();
         let message = match &error {
             FileError::Io(io) if io.kind() == io::ErrorKind::UnexpectedEof => DAMAGED.to_owned(),
+            FileError::Zip { error: cause, .. } if is_unsupported_archive(&**cause) => {
+                format!("{error}; save the arrays again with numpy.savez or numpy.savez_compressed")
+            }
             FileError::Length { .. } | FileError::Zip { .. } => format!("{error}; {DAMAGED}"),
             #[cfg(feature = "parquet")]
-            FileError::Parquet(_) => format!("{error}; {DAMAGED}"),
+            FileError::Parquet(_) => format!("{error}; {}", remedy_for_parquet(&error.to_string())),
             _ => error.to_string(),
         };
         Self::new(error, message)

@@ -63,6 +63,11 @@ impl Format {
     }
 }
 
+/// Whether files with this extension are read as data.
+pub(crate) fn is_data_extension(extension: &str) -> bool {
+    Format::of(extension).is_some() || matches!(extension, "json" | "xlsx" | "xlsm" | "xls")
+}
+
 /// Calls `take` with each file of a path, and whether that is a part of a folder or pattern. `take` returns the number
 /// of rows so far. A part may be empty.
 pub(crate) fn for_each_part(

@@ -17,6 +17,7 @@ mod input;
 mod memory;
 mod origin;
 mod reading;
+mod replacing;
 mod rows;
 mod source;
 pub(crate) mod tables;
@@ -27,6 +28,8 @@ use std::path::{Path, PathBuf};
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, NarrowRows, SparseBatch};
 
+#[doc(hidden)]
+pub use arrays::hdf5::declared_distance;
 pub use arrays::npy::write_npy;
 pub use arrays::npy_copy::copy_npy;
 pub use arrays::npz::write_npz;
@@ -47,6 +50,7 @@ pub use input::parts::{Files, PartOrder, files_of};
 pub use origin::Origin;
 #[doc(hidden)]
 pub use reading::{Extent, Reading};
+pub use replacing::OutputKind;
 pub use rows::bits::{BitLayout, BitRows};
 #[doc(hidden)]
 pub use rows::precision::{EMBEDDING_COLUMNS, HEAD_ROWS, Loss, are_embeddings, is_large};

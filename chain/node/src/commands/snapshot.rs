@@ -13,6 +13,7 @@ use tensor_chain::audit::DirAudit;
 use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::{BlockHash, ChainId, Height, VerifyDepth};
 use tensor_client::ExportError;
+use tensor_datasets::files::OutputKind;
 use tensor_kernels::Kernels;
 use tensor_shards::map::ROOT;
 use tensor_tools::format::counted;
@@ -232,6 +233,7 @@ fn answer(config: &Config, saved: &Saved) -> Result<(), Failure> {
 }
 
 fn save(config: &Config, file: &Path, wanted: Wanted) -> Result<Saved, Failure> {
+    OutputKind::Snapshot.check_replaces(file).map_err(|error| Failure::of_file(file, &error.into()))?;
     let kernels = device::open(config)?;
     download::from_any_node(config, wanted, |node| {
         let download = node.download(file, &[])?;

@@ -125,6 +125,9 @@ class Index:
 
         An index with lists also writes ``path + ".codes"``, which spares `open` the preparation. One with a graph
         writes ``path + ".nodes"``, for ``mapped=True``. Both can be deleted.
+
+        Raises:
+            FileExistsError: `path` is a file of another kind.
         """
         self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
 

@@ -198,6 +198,8 @@ def dedupe(
     pool = engine(threads, device)
     if nearest and chains:
         raise ValueError("nearest: cannot be combined with chains")
+    if report is not None:
+        _native.check_report(os.fspath(report))
 
     with reporting(progress, "dedupe") as advance:
         data, block, labels = read_each(data=data, block=block, labels=labels)

@@ -11,6 +11,7 @@ use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tensor_datasets::files::Origin;
+use tensor_datasets::files::OutputKind;
 use tensor_kernels::searching::Probing;
 use tensor_kernels::{BitIndex, Kernels, MappedIndex, SparseIndex};
 
@@ -21,6 +22,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::fork_lock::ForkLock;
 use crate::memory::{check_bytes, check_results};
+use crate::outputs::check_replaces;
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists, PyMatrices};
 
@@ -157,6 +159,7 @@ impl Index {
     }
 
     fn save(&self, py: Python<'_>, engine: Option<&Engine>, path: PathBuf) -> Result<()> {
+        check_replaces(OutputKind::Index, &path)?;
         let Some(engine) = engine else {
             return Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))??);
         };

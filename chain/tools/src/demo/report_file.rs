@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::AtomicIoError;
+use tensor_datasets::files::OutputKind;
 
 use crate::exit::Failure;
 use crate::staged::Staged;
@@ -29,6 +30,7 @@ impl ReportFile {
             Ok(found) if !found.is_file() => Ok(Self::Stream(OpenOptions::new().write(true).open(path)?)),
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
             _ => {
+                OutputKind::Report.check_replaces(path)?;
                 let file = linked(path)?;
                 drop(stage(&file)?);
                 Ok(Self::Whole(file))
@@ -112,7 +114,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
         fs::create_dir(path("far")).unwrap();
-        fs::write(path("far/file"), "old").unwrap();
+        fs::write(path("far/file"), "<html>").unwrap();
         for (link, to) in [("to-file", "far/file"), ("to-link", "far/link"), ("far/link", "new")] {
             symlink(to, path(link)).unwrap();
         }
@@ -124,13 +126,22 @@ mod tests {
     }
 
     #[test]
+    fn a_data_file_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("rows.csv");
+        fs::write(&file, "a,b\n1,2\n").unwrap();
+        let failure = ReportFile::at(&file).err().unwrap();
+        assert!(failure.message().unwrap().contains("rows.csv: the file exists and is no HTML page"));
+    }
+
+    #[test]
     fn asking_makes_and_changes_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         ReportFile::at(&file).unwrap();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
-        fs::write(&file, "old").unwrap();
+        fs::write(&file, "<html>").unwrap();
         ReportFile::at(&file).unwrap();
-        assert_eq!(fs::read_to_string(&file).unwrap(), "old");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "<html>");
     }
 }

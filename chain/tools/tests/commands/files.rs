@@ -149,17 +149,52 @@ fn the_queries_need_not_have_the_columns_of_the_corpus() {
 fn two_tables_are_matched_by_column_name() {
     let dir = Workdir::new();
     dir.write("places.csv", "lat,lon\n60,10\n10,60\n");
-    for (queries, flags, row, warns) in [
-        ("lon,lat\n11,59\n", "", 0, false),
-        ("LON,height,LAT\n11,7,59\n", "", 0, false),
-        ("lon,lat\n11,59\n", " --query-columns lon,lat", 1, false),
-        ("x,y\n11,59\n", "", 1, true),
-        ("11,59\n", "", 1, false),
+    let search = "search places.csv queries.csv --metric l2 -k 1";
+    for (queries, flags, row) in [
+        ("lon,lat\n11,59\n", "", 0),
+        ("LON,height,LAT\n11,7,59\n", "", 0),
+        ("lon,lat\n11,59\n", " --query-columns lon,lat", 1),
+        ("longitude,latitude\n11,59\n", " --query-columns latitude,longitude", 0),
+        ("11,59\n", "", 1),
+        (",0,1\n0,11.5,59.5\n", "", 1),
     ] {
         dir.write("queries.csv", queries);
-        let args = format!("search places.csv queries.csv --metric l2 -k 1{flags}");
-        assert_eq!(dir.columns(&args, ["row"]), [[row]], "{queries:?}");
-        assert_eq!(dir.ok(&args).1.contains("matched by position"), warns, "{queries:?}");
+        assert_eq!(dir.columns(&format!("{search}{flags}"), ["row"]), [[row]], "{queries:?}");
+    }
+
+    dir.write("queries.csv", "longitude,latitude\n11,59\n");
+    dir.fails(search, 2, "are lat,lon; name the matching columns, in that order, with --query-columns");
+    dir.fails("kmeans places.csv --predict queries.csv", 2, "are lat,lon; rename them");
+    dir.fails("index build places.csv --queries queries.csv --out a.index", 2, "are lat,lon; rename them");
+}
+
+#[test]
+fn the_remedy_for_one_files_encoding_spares_the_other() {
+    let dir = Workdir::new();
+    dir.write("new.csv", "name\nMüller\n");
+    dir.write("old.csv", b"name\nM\xfcller\n");
+    for (files, remedy) in [
+        ("new.csv old.csv", "--query-encoding windows-1252"),
+        ("old.csv new.csv", "--encoding windows-1252; add --query-encoding utf-8"),
+    ] {
+        let pairs = format!("pairs {files} --text name --threshold 0.99");
+        dir.fails(&pairs, 1, remedy);
+        assert_eq!(dir.columns(&format!("{pairs} {}", remedy.replace("; add", "")), ["left"]), [[0]]);
+    }
+}
+
+#[test]
+fn an_index_replaces_no_other_file_and_drops_no_scales() {
+    let dir = Workdir::new();
+    dir.write("rows.csv", "0.5,0.25\n-0.75,1\n1,2\n3,1.5\n");
+    dir.write("faiss.index", "IxF2");
+    dir.fails("index build rows.csv --out faiss.index", 1, "faiss.index: the file exists and is no index");
+    assert_eq!(dir.read("faiss.index"), "IxF2");
+
+    dir.ok("quantize rows.csv --out q.npz");
+    dir.fails("index build q.npz --dtype int8 --out q.index", 1, "--column codes --dtype int8");
+    for remedy in ["--column codes --dtype int8", "--dtype float16"] {
+        dir.ok(&format!("index build q.npz {remedy} --out q.index"));
     }
 }
 

@@ -14,6 +14,7 @@ use tensor_datasets::tasks::{RowsView, report};
 use tensor_datasets::{describe_shortage, random_access_warning};
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SearchRows, SparseBatch, Threads};
 
+use super::declared_metric;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
@@ -220,15 +221,9 @@ impl Input {
     /// Warns if the file was made for another metric, since its list of true neighbours then does not apply.
     pub(super) fn warn_of_other_metric(&self, config: &Config, used: impl fmt::Display) {
         let Some(distance) = self.distance.as_deref() else { return };
-        let intended = match distance {
-            "angular" => "cosine",
-            "euclidean" => "l2",
-            "ip" => "dot",
-            "cosine" | "l2" | "dot" | "jaccard" | "hamming" => distance,
-            _ => return,
-        };
+        let Some(intended) = declared_metric::parse(distance) else { return };
 
-        if used.to_string() != intended {
+        if used.to_string() != intended.to_string() {
             let warning = format!(
                 "the rows are compared by {used}, but the file's attribute `distance` is `{distance}`, which is \
                  --metric {intended}"

@@ -232,7 +232,7 @@ impl<'a> Loading<'a> {
             false => read_same_columns(
                 (&first.path, &first.columns),
                 options,
-                "--query-columns sets their order",
+                (path, "name the matching columns, in that order, with --query-columns"),
                 read_second,
             )?,
         };
@@ -469,32 +469,46 @@ pub(super) fn check_dim((first, dim): (&Path, usize), second: &Input) -> Result<
     Err(Failure::new(Exit::Failed, message))
 }
 
-/// Reads another file by the names of the columns of `first`, in their order, or else as it is, with a warning if its
-/// columns have other names.
+/// Reads another file by the names of the columns of `first`, in their order. Columns are matched by position only if
+/// one of the files does not name them.
 pub(super) fn read_same_columns(
     (first, names): (&Path, &[String]),
     options: ReadOptions,
-    remedy: &str,
+    (second, remedy): (&Path, &str),
     read_second: impl Fn(ReadOptions) -> Result<Loaded, LoadError>,
-) -> Result<Loaded, LoadError> {
+) -> Result<Loaded, Failure> {
     if names.is_empty() || options.column.is_some() || !options.columns.is_empty() {
-        return read_second(options);
+        return Ok(read_second(options)?);
     }
     let mut by_name = options.clone();
     by_name.columns = names.to_vec();
     match read_second(by_name) {
         Ok(loaded) if !loaded.columns.is_empty() => return Ok(loaded),
-        Err(error) if !error.is_usage() => return Err(error),
+        Err(error) if !error.is_usage() => return Err(error.into()),
         _ => {}
     }
-    let mut loaded = read_second(options)?;
-    if loaded.columns.len() == names.len() && loaded.columns != *names {
-        let first = first.display();
-        loaded.warnings.push(format!(
-            "the columns have other names than those of {first} and are matched by position; {remedy}"
-        ));
+
+    let loaded = read_second(options)?;
+    // pandas numbers the columns of an array.
+    let are_named = |names: &[String]| (0_usize..).zip(names).any(|(at, name)| *name != at.to_string());
+    if loaded.columns.len() == names.len()
+        && names.len() > 1
+        && are_named(names)
+        && are_named(&loaded.columns)
+    {
+        let [own, other] = [&*loaded.columns, names].map(first_names);
+        let (second, first) = (second.display(), first.display());
+        let message = format!("{second}: the columns are {own}, but those of {first} are {other}; {remedy}");
+        return Err(Failure::new(Exit::Usage, message));
     }
     Ok(loaded)
+}
+
+fn first_names(names: &[String]) -> String {
+    const SHOWN: usize = 6;
+
+    let more = if names.len() > SHOWN { ",..." } else { "" };
+    format!("{}{more}", names[..names.len().min(SHOWN)].join(","))
 }
 
 fn second_dialect(mut dialect: Dialect, path: &Path, own: &SecondArgs) -> Dialect {

@@ -10,6 +10,7 @@ mod comparison;
 mod compressing;
 mod convert;
 mod copy;
+mod declared_metric;
 mod dedupe;
 mod destination;
 pub mod flags;

@@ -11,6 +11,7 @@ use tensor_kernels::{RecallTarget, Threshold};
 
 use super::blocks::BlockArgs;
 use super::comparison::{Comparison, Criteria, MetricArg};
+use super::declared_metric;
 use super::destination::Destination;
 use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::input::Input;
@@ -53,7 +54,7 @@ pub struct SearchArgs {
     /// Seed of the random choices of --recall in a data file [default: 0].
     #[arg(long, value_name = "N", requires = "recall")]
     pub(super) seed: Option<u64>,
-    /// How to compare rows [default: cosine, jaccard with --sets or --shingles, or that of the index].
+    /// How to compare rows [default: cosine, jaccard with --sets or --shingles, or that of an index or HDF5 file].
     #[arg(long)]
     pub(super) metric: Option<MetricArg>,
     /// Write the whole result to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout.
@@ -96,7 +97,11 @@ fn is_missing(path: &Path) -> bool {
 
 pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     let recall = args.recall_target(config)?;
-    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    let metric = match args.threshold {
+        Some(_) => declared_metric::confirm(args.metric, &args.corpus)?,
+        None => declared_metric::adopt(config, args.metric, &args.corpus),
+    };
+    let metric = MetricArg::choose(metric, &args.input, &args.sets)?;
     let threshold = args.threshold;
     threshold.map_or(Ok(()), |threshold| metric.check(threshold))?;
 

@@ -1,4 +1,4 @@
-//! Checks the lengths that an Arrow file declares, because the library allocates them as they are.
+//! Checks the lengths that an Arrow file declares, because the library allocates them as they are, and its byte order.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -37,6 +37,7 @@ pub(crate) fn outline(source: &Source) -> Result<Outline, Fault> {
     let footer_len = file.length(end)?;
     let footer = file.bytes(end.checked_sub(footer_len).ok_or_else(damaged)?, footer_len)?;
     let footer = arrow_ipc::root_as_footer(&footer).map_err(|_| damaged())?;
+    check_byte_order(footer.schema())?;
     for block in [footer.dictionaries(), footer.recordBatches()].into_iter().flatten().flatten() {
         let [offset, header, body] = [block.offset(), block.metaDataLength().into(), block.bodyLength()];
         file.check_range(
@@ -46,6 +47,16 @@ pub(crate) fn outline(source: &Source) -> Result<Outline, Fault> {
         file.message(offset.cast_unsigned())?;
     }
     Ok(Outline { has_footer: true, ..file.outline })
+}
+
+/// The library swaps no bytes, and would read a stream from a machine of the other order as other numbers.
+fn check_byte_order(schema: Option<arrow_ipc::Schema<'_>>) -> Result<(), Fault> {
+    if schema.is_none_or(|schema| schema.endianness().equals_to_target_endianness()) {
+        return Ok(());
+    }
+    Err(Fault::content(
+        "the file has the byte order of another kind of machine; read it with PyArrow and save it again",
+    ))
 }
 
 fn damaged() -> Fault {
@@ -87,6 +98,7 @@ impl Bounded {
         }
         let header = self.bytes(offset + 4, header_len)?;
         let message = arrow_ipc::root_as_message(&header).map_err(|_| damaged())?;
+        check_byte_order(message.header_as_schema())?;
         let (body, body_len) = (offset + 4 + header_len, message.bodyLength().cast_unsigned());
         self.check_range(body, body_len)?;
         let batch = message.header_as_record_batch().or_else(|| message.header_as_dictionary_batch()?.data());
@@ -106,5 +118,39 @@ impl Bounded {
         self.outline.rows = self.outline.rows.saturating_add(rows as usize);
         self.outline.message_bytes = self.outline.message_bytes.max(total);
         Ok(Some(body + body_len))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow_ipc::convert::IpcSchemaEncoder;
+    use arrow_ipc::{Endianness, Message, MessageArgs, MessageHeader, Schema, SchemaArgs};
+
+    use super::*;
+
+    fn stream_of(endianness: Endianness) -> Vec<u8> {
+        // The library lends its builder, but writes only this machine's order itself.
+        let mut builder = IpcSchemaEncoder::new().schema_to_fb(&arrow_schema::Schema::empty());
+        builder.reset();
+        let schema = Schema::create(&mut builder, &SchemaArgs { endianness, ..SchemaArgs::default() });
+        let header = Some(schema.as_union_value());
+        let arguments = MessageArgs { header_type: MessageHeader::Schema, header, ..MessageArgs::default() };
+        let message = Message::create(&mut builder, &arguments);
+        builder.finish(message, None);
+
+        let header = builder.finished_data();
+        [&[0xff; 4], &(header.len() as u32).to_le_bytes(), header].concat()
+    }
+
+    #[test]
+    fn a_stream_in_the_other_byte_order_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a.arrows");
+        for order in [Endianness::Little, Endianness::Big] {
+            std::fs::write(&path, stream_of(order)).unwrap();
+            let refusal = outline(&Source::named(&path)).err().map(|fault| fault.into_error().to_string());
+            assert_eq!(refusal.is_none(), order.equals_to_target_endianness());
+            assert!(refusal.is_none_or(|message| message.contains("byte order")));
+        }
     }
 }

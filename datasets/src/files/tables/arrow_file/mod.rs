@@ -15,7 +15,7 @@ pub(crate) use self::messages::outline;
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::encoding::Encoding;
 use crate::files::columns::choose;
-use crate::files::error::{DAMAGED, Fault, without_panic};
+use crate::files::error::{Fault, MAYBE_UNSUPPORTED, without_panic};
 use crate::files::source::Source;
 use crate::files::{Context, NO_ROWS};
 
@@ -81,7 +81,7 @@ impl Columnar for ArrowFile {
 fn damaged(error: ArrowError) -> Fault {
     match error {
         ArrowError::IoError(_, error) => error.into(),
-        other => Fault::content(format!("{other}; {DAMAGED}")),
+        other => Fault::content(format!("{other}; {MAYBE_UNSUPPORTED}")),
     }
 }
 

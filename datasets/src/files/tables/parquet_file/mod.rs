@@ -9,6 +9,7 @@ mod copy;
 mod copy_column;
 mod float_lists;
 mod footprint;
+mod offsets;
 mod part_column;
 mod schema;
 mod vector_shards;

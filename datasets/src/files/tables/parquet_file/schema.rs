@@ -12,6 +12,7 @@ use ::parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr
 use arrow_schema::extension::EXTENSION_TYPE_NAME_KEY;
 use arrow_schema::{DataType, Field, FieldRef, Fields, Schema, TimeUnit};
 
+use super::offsets::without_absent_dictionaries;
 use crate::files::tables::columnar::{Leaf, Split, extension};
 
 /// The metadata for the library's Arrow reader. With its own choice of types, that would refuse text that is not UTF-8,
@@ -42,7 +43,7 @@ pub(super) fn for_arrow(stored: &ParquetMetaData) -> Result<ArrowReaderMetadata>
     let rows = stored.row_groups().iter().map(|group| group.num_rows()).fold(0, i64::saturating_add);
     let file = FileMetaData::new(stored.file_metadata().version(), rows, None, None, plain, None);
     ArrowReaderMetadata::try_new(
-        Arc::new(ParquetMetaData::new(file, stored.row_groups().to_vec())),
+        Arc::new(ParquetMetaData::new(file, without_absent_dictionaries(stored.row_groups())?)),
         ArrowReaderOptions::new().with_schema(Arc::new(Schema::new_with_metadata(fields, properties))),
     )
 }

@@ -1,6 +1,7 @@
 //! Validates and unescapes the long strings of a line of JSON in one pass, and leaves the rest to the general parser.
 //!
 //! That parser would read a document's text twice, and is slow where escapes are frequent, as they are in code.
+//! `jiter` is several times slower on the `\u` escapes that Python writes by default, and refuses half of a surrogate pair.
 
 use std::ops::Range;
 

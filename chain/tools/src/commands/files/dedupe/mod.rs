@@ -32,7 +32,8 @@ struct Job<'a> {
 }
 
 pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
-    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    let metric = super::declared_metric::confirm(args.metric, &args.files[0])?;
+    let metric = MetricArg::choose(metric, &args.input, &args.sets)?;
     metric.check(args.threshold)?;
     if args.input.reads_words() && metric != MetricArg::L2 && args.threshold.to_f64() <= 0.0 {
         let message = format!(

@@ -6,11 +6,13 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use tensor_datasets::files::ReadOptions;
+use tensor_datasets::files::{OutputKind, ReadOptions};
 use tensor_datasets::tasks::with_memory_budget;
 use tensor_kernels::internal::files::{claim_folder, remove_abandoned, replace};
 use tensor_kernels::{Control, IndexError, KernelError, MappedIndex, Metric, TrainMethod, TrainOptions};
 
+use super::super::comparison::MetricArg;
+use super::super::declared_metric;
 use super::super::destination::checked_target;
 use super::super::flags::ColumnArgs;
 use super::super::input::{Input, read};
@@ -60,9 +62,9 @@ pub struct BuildArgs {
     /// The .index file to write.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// How searches will compare rows.
-    #[arg(long, default_value = "cosine")]
-    metric: IndexMetric,
+    /// How searches will compare rows [default: the one that an HDF5 file names, or else cosine].
+    #[arg(long)]
+    metric: Option<IndexMetric>,
     /// How a search with --recall finds its rows.
     #[arg(long, default_value = "lists")]
     method: IndexMethod,
@@ -98,7 +100,8 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     if args.method == IndexMethod::Graph && args.lists.is_some() {
         return Err(Failure::new(Exit::Usage, "--lists needs --method lists; a graph has none"));
     }
-    if args.method == IndexMethod::Lists && args.metric == IndexMetric::Dot {
+    let metric = choose_metric(config, args)?;
+    if args.method == IndexMethod::Lists && metric == Metric::Dot {
         return Err(Failure::new(Exit::Usage, "--metric dot needs --method graph; lists need cosine or l2"));
     }
     if args.method == IndexMethod::Lists && args.fast_build {
@@ -111,6 +114,7 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     // Errors name the user's file, and not a temporary one.
     let not_saved = |error| Failure::from(IndexError::Io { action: "save", path: args.out.clone(), error });
     let failed = |error: io::Error| Failure::of_file(&args.out, &error.into());
+    OutputKind::Index.check_replaces(&target).map_err(failed)?;
 
     let kernels = with_memory_budget(&device::open(config)?);
     // On the disk of the result, which has room for the rows.
@@ -132,7 +136,7 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let queries =
         args.queries.as_deref().map(|path| read_queries(config, &input, &options, path)).transpose()?;
 
-    let options = train_options(config, args, &input);
+    let options = train_options(config, args, metric, &input);
     let description = input.describe();
     let scratch = Scratch { folder: folder.path(), failed: &not_saved };
     let mut index = index_of(input, args.dtype.into(), &scratch)?;
@@ -172,12 +176,26 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     Ok(output::answer(config.output, &info)?)
 }
 
-fn train_options(config: &Config, args: &BuildArgs, input: &Input) -> TrainOptions<'static> {
-    let metric = match args.metric {
-        IndexMetric::Cosine => Metric::Cosine,
-        IndexMetric::L2 => Metric::L2,
-        IndexMetric::Dot => Metric::Dot,
-    };
+fn choose_metric(config: &Config, args: &BuildArgs) -> Result<Metric, Failure> {
+    let given = args.metric.map(|metric| match metric {
+        IndexMetric::Cosine => MetricArg::Cosine,
+        IndexMetric::L2 => MetricArg::L2,
+        IndexMetric::Dot => MetricArg::Dot,
+    });
+    match declared_metric::adopt(config, given, &args.file) {
+        None | Some(MetricArg::Cosine) => Ok(Metric::Cosine),
+        Some(MetricArg::L2) => Ok(Metric::L2),
+        Some(MetricArg::Dot) => Ok(Metric::Dot),
+        Some(other) => {
+            let file = args.file.display();
+            let message =
+                format!("{file} is meant for {other}, which no index has; use `search`, or name a --metric");
+            Err(Failure::new(Exit::Usage, message))
+        }
+    }
+}
+
+fn train_options(config: &Config, args: &BuildArgs, metric: Metric, input: &Input) -> TrainOptions<'static> {
     input.warn_of_other_metric(config, metric);
 
     let mut options = TrainOptions::new(metric);
@@ -256,7 +274,7 @@ fn read_queries(
     path: &Path,
 ) -> Result<Input, Failure> {
     let with = |options: ReadOptions| {
-        read_same_columns((&input.path, &input.columns), options, "rename them", |options| {
+        read_same_columns((&input.path, &input.columns), options, (path, "rename them"), |options| {
             read(config, path, &options)
         })
     };
@@ -267,7 +285,9 @@ fn read_queries(
     let mut named = plain.clone();
     named.column.clone_from(&of_rows.column);
     let loaded = match with(named) {
-        Err(error) if error.is_usage() && of_rows.column.is_some() => with(plain).map_err(|_| error),
+        Err(error) if error.exit() == Exit::Usage && of_rows.column.is_some() => {
+            with(plain).map_err(|_| error)
+        }
         loaded => loaded,
     }?;
     let queries = Input::from_vectors(config, path, loaded);

@@ -59,6 +59,13 @@ pub(super) fn index_of(input: Input, row_type: RowType, scratch: &Scratch<'_>) -
     let Some(values) = input.view().dense() else {
         return Err(input.failure("an index needs dense rows; `search` takes a sparse file as it is"));
     };
+    let is_quantized = matches!(values, SearchRows::Bytes(_)) && RowType::of(values).is_none();
+    if is_quantized && matches!(row_type, RowType::Int8 | RowType::UInt8) {
+        return Err(input.failure(
+            "an index of bytes has no scales for these codes; use --dtype float16. For the cosine of symmetric codes, \
+             --column codes --dtype int8 gives the same scores",
+        ));
+    }
     let mut index = Index::new(input.dim())?;
     let rows = match row_type.narrow().filter(|_| RowType::of(values) != Some(row_type)) {
         Some(narrow) => Rows::Narrow(converted(&input, values, (row_type, narrow), scratch)?),

@@ -130,9 +130,8 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
         options.narrowing = Narrowing::Round;
     }
     let like = (&*args.corpus, origin.columns());
-    let loaded = read_same_columns(like, options, "--columns sets their order", |options| {
-        read(config, path, &options)
-    })?;
+    let remedy = "name the matching columns, in that order, with --columns";
+    let loaded = read_same_columns(like, options, (path, remedy), |options| read(config, path, &options))?;
     let queries = Input::from_vectors(config, path, loaded);
     check_dim((&args.corpus, index.dim()), &queries)?;
     if metric == Metric::Cosine {

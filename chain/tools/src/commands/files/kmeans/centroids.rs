@@ -70,7 +70,7 @@ pub(super) fn read(
     options.narrowing = narrowing(metric);
     options.scaling.clone_from(&input.scaling);
     let loaded =
-        read_same_columns((&input.path, &input.columns), options, "--columns sets their order", |options| {
+        read_same_columns((&input.path, &input.columns), options, (path, "rename them"), |options| {
             load(path, &options)
         })?;
     let (values, rows, dim) = values_of(config, path, &loaded)?;

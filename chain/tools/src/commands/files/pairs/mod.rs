@@ -42,7 +42,8 @@ struct Job<'a> {
 }
 
 pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
-    let metric = MetricArg::choose(args.metric, &args.input, &args.sets)?;
+    let metric = super::declared_metric::confirm(args.metric, &args.file)?;
+    let metric = MetricArg::choose(metric, &args.input, &args.sets)?;
     metric.check(args.threshold)?;
     let criteria = Criteria { metric, threshold: Some(args.threshold), recall: args.recall.target()? };
     let job = Job { config, args, kernels: device::open(config)?, criteria };
