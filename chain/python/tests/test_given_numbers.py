@@ -165,6 +165,9 @@ def test_what_cannot_keep_the_values_refuses_them(points, tmp_path):
     assert len(index) == 0
     assert len(index.add(rows.astype("float32"))) == len(rows)
 
+    with tc.Ledger(None, dim=2) as ledger, pytest.raises(ValueError, match="float32 would change"):
+        ledger.put_vectors(["a", "b"], [[1_700_000_001, 0], [1_700_000_030, 0]])
+
     np.save(tmp_path / "a.npy", rows)
     for command in "convert a.npy --out b.npy", "quantize a.npy --out b.npz", "index build a.npy --out b.index":
         assert "subtract an offset" in refusal(tmp_path, command)

@@ -155,6 +155,6 @@ def test_bad_arguments_are_named(call, message):
         call()
 
 
-def test_a_percentage_as_the_threshold_warns():
-    with pytest.warns(UserWarning, match="at most 1"):
-        assert triples(tc.TextIndex(TEXTS).match(TEXTS, threshold=80)) == []
+def test_a_percentage_as_the_threshold_is_refused():
+    with pytest.raises(ValueError, match="at most 1"):
+        tc.TextIndex(TEXTS).match(TEXTS, threshold=80)

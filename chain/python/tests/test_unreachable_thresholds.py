@@ -1,4 +1,4 @@
-"""A threshold outside the range of its metric is refused."""
+"""A threshold that no pair can meet is refused."""
 
 import numpy as np
 import pytest
@@ -10,9 +10,9 @@ ROWS = np.array([[1, 0], [1, 0], [1, 1]], np.float32)
 
 @pytest.mark.parametrize(
     ("metric", "threshold"),
-    [("cosine", 80), ("cosine", 1.001), ("cosine", -2), ("jaccard", 80), ("jaccard", -1), ("l2", -1), ("hamming", -1)],
+    [("cosine", 80), ("cosine", 1.001), ("jaccard", 80), ("l2", -1), ("hamming", -1)],
 )
-def test_a_threshold_outside_the_range_is_refused(metric: str, threshold: float) -> None:
+def test_a_threshold_that_nothing_meets_is_refused(metric: str, threshold: float) -> None:
     calls = [
         lambda: tc.pairs(ROWS, threshold=threshold, metric=metric),
         lambda: tc.top_n(ROWS, ROWS, 2, threshold=threshold, metric=metric),

@@ -111,7 +111,7 @@ class Collection:
         """Checks all documents, then writes them in as many blocks as it takes. Only each block is atomic."""
         names = _ids(ids)
         vectors = components("vectors", vectors)
-        matrix = as_dense("vectors", vectors) if names else None
+        matrix = as_dense("vectors", vectors, wide=True) if names else None
         columns: dict[str, Any] = {
             "vectors": [] if matrix is None else matrix.values,
             "texts": [""] * len(names) if texts is None else builtins.list(texts),

@@ -35,7 +35,6 @@ INT8_MODES = ("symmetric", "minmax")
 _FLOAT32 = np.dtype(np.float32)
 _NARROW = (np.dtype(np.float16), np.dtype(np.int8), np.dtype(np.uint8))
 _DEQUANTIZED_BLOCK_VALUES = 2**16
-_SCORE_RANGES = {"cosine": (-1, 1), "jaccard": (0, 1)}
 _SUMMING_NOISE = 1e-12
 
 
@@ -145,16 +144,15 @@ def check_metric(metric: str, allowed: tuple[str, ...] = METRICS) -> str:
 
 
 def threshold_text(threshold: Any, metric: str) -> str:
-    """Refuses a threshold outside the range of the metric, such as a cosine of 80 that was meant as a percentage."""
+    """Refuses a threshold that no pair can meet, such as a cosine of 80 that was meant as a percentage."""
     text = decimal_text("threshold", threshold)
     if metric in DISTANCES and threshold < 0:
         raise ValueError(f"threshold: got {text}, but a distance is at least 0")
-    least, most = _SCORE_RANGES.get(metric, (-math.inf, math.inf))
-    # A sweep such as numpy.arange(0.5, 1.01, 0.05) ends just above 1.
-    if most < threshold < most + _SUMMING_NOISE:
-        return str(most)
-    if not least <= threshold <= most:
-        raise ValueError(f"threshold: got {text}, but a score of the metric {metric!r} lies between {least} and {most}")
+    if metric in ("cosine", "jaccard") and threshold > 1:
+        # A sweep such as numpy.arange(0.5, 1.01, 0.05) ends just above 1.
+        if threshold < 1 + _SUMMING_NOISE:
+            return "1"
+        raise ValueError(f"threshold: got {text}, but a score of the metric {metric!r} is at most 1")
     return text
 
 

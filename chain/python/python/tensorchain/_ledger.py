@@ -145,7 +145,7 @@ class Ledger:
         """Writes one row of `vectors` to each key, in blocks of up to 1,000. Only each block is atomic."""
         vectors = components("vectors", vectors)
         names = list(keys)
-        matrix = as_dense("vectors", vectors)
+        matrix = as_dense("vectors", vectors, wide=True)
         rows = matrix.values
         if isinstance(keys, str):
             raise TypeError(f"keys: got {keys!r}, expected a list of strings")

@@ -8,7 +8,7 @@ import numpy as np
 
 from . import _native
 from ._frames import column_names
-from ._inputs import Matrix, Rows, unmasked, warn
+from ._inputs import Matrix, Rows, for_storage, unmasked, warn
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
@@ -62,10 +62,11 @@ def as_vector(vector: ArrayLike, dim: int, owner: str = "ledger") -> NDArray[np.
 
 
 def check_storable(vectors: Matrix, matrix: Rows) -> None:
-    """Refuses rows whose small components would be lost in 16-bit fixed point. `matrix` is made from `vectors`."""
+    """Refuses rows whose small components would be lost, in 16-bit fixed point or in float32. `matrix` is made from `vectors`."""
     columns = column_names(vectors)
     if fault := _native.storage_fault(matrix, columns if len(columns) == matrix.dim else []):
         raise ValueError(f"vectors: {fault}")
+    for_storage(matrix, columns)
 
 
 class Transaction:
