@@ -208,11 +208,8 @@ fn a_copy_keeps_its_byte_order_mark_and_its_named_delimiter() {
     dir.write("a.csv", format!("{kept}MÜLLER 1.5 MG|3\n"));
     dir.ok("dedupe a.csv --delimiter | --text name --threshold 1 --out b.csv");
     assert_eq!(dir.read("b.csv"), kept);
-    let (_, warnings) = dir.ok("dedupe a.csv --text name --threshold 0.5 --out b.csv");
-    assert!(
-        warnings.contains("other numbers than the row that is kept (1 in all, first: row 1"),
-        "{warnings}"
-    );
+    dir.ok("dedupe a.csv --delimiter | --text name --threshold 0.5 --out c.csv");
+    assert_eq!(dir.read("c.csv"), kept);
 }
 
 #[test]

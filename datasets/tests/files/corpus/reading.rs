@@ -70,7 +70,7 @@ fn json_may_be_lines_or_a_document() {
 fn lines_of_arrays_are_one_column() {
     let mut job = Job::new();
     job.options.column = None;
-    job.add("a.jsonl", "[\"red\", \"fox\"]\n[\"red\", \"hen\"]\n[\"Red fox\"]\n");
+    job.add("a.jsonl", "[\"red\", \"fox\"]\n[\"red\", \"hen\"]\n[\"Red\", \"fox\"]\n");
     assert_eq!(job.check_against_memory(), 1);
 }
 
