@@ -5,6 +5,7 @@ use std::io;
 use bytemuck::{Pod, Zeroable};
 
 use super::common::Common;
+use super::filter::Filter;
 use super::{Count, Kind, NO_LIST};
 use crate::tasks::corpus::sets::bits::Bits;
 use crate::tasks::corpus::sets::disk::{Outbox, OwnedSet, Partitions, Record, Scratch, SetReader};
@@ -12,9 +13,6 @@ use crate::tasks::corpus::sets::error::SetError;
 use crate::tasks::corpus::sets::job::{Job, share};
 use crate::tasks::corpus::sets::long_rows::LongRows;
 use crate::tasks::corpus::sets::sort::{Run, for_each_run};
-
-/// So one in as many other shingles is sorted in vain.
-const FILTER_BITS_PER_SHINGLE: u64 = 32;
 
 /// A shingle of any row.
 #[derive(Debug, Clone, Copy, Pod, Zeroable)]
@@ -32,19 +30,6 @@ impl Record for Entry {
 
     fn key(&self) -> u32 {
         self.column
-    }
-}
-
-/// Has the columns of the wanted rows, and some others.
-struct Filter {
-    bits: Bits,
-    len: u32,
-}
-
-impl Filter {
-    #[inline]
-    fn bit_of(&self, column: u32) -> u32 {
-        ((u64::from(column) * u64::from(self.len)) >> 32) as u32
     }
 }
 
@@ -67,11 +52,9 @@ impl Counting<'_> {
         }
         let mut common = Common::choose(job, self.kind, self.wanted)?;
 
-        let len = (FILTER_BITS_PER_SHINGLE * shingles).min(8 * job.limits.counters as u64);
-        let len = u32::try_from(len).unwrap_or(u32::MAX);
-        let filter = Filter { bits: Bits::new(len), len };
+        let filter = Filter::new(shingles, job.limits.counters);
         self.for_each_part(&mut job.workers(|| ()), is_wanted, |(), _, _, columns| {
-            columns.iter().for_each(|&column| filter.bits.insert(filter.bit_of(column)));
+            columns.iter().for_each(|&column| filter.insert(column));
             Ok(())
         })?;
 
@@ -80,12 +63,12 @@ impl Counting<'_> {
         let is_distinct = |row| !job.copies.contains(row);
         self.for_each_part(&mut workers, is_distinct, |(tally, outbox), row, start, columns| {
             let size = columns.len() as u32;
-            for (&column, position) in columns.iter().zip(start as u32..) {
-                if filter.bits.contains(filter.bit_of(column)) && !common.count(tally, column, size) {
-                    entries.push(outbox, Entry { column, row, position, size })?;
+            filter.for_each_passing(columns, |at| {
+                if common.count(tally, columns[at], size) {
+                    return Ok(());
                 }
-            }
-            Ok(())
+                entries.push(outbox, Entry { column: columns[at], row, position: (start + at) as u32, size })
+            })
         })?;
         drop(filter);
         for (tally, outbox) in workers {

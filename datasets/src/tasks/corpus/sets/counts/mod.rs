@@ -5,6 +5,7 @@
 
 mod common;
 mod counting;
+mod filter;
 
 use std::io;
 
