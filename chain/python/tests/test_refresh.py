@@ -114,7 +114,7 @@ def test_only_a_trained_dense_index_can_be_refreshed():
 def test_training_warns_of_a_graph_that_searches_will_not_use():
     rng = np.random.default_rng(5)
     index = tc.Index(2)
-    index.add(np.repeat([[0, 0], [1000, 1000]], 2500, axis=0) + rng.random((5000, 2)))
+    index.add((np.repeat([[0, 0], [1000, 1000]], 2500, axis=0) + rng.random((5000, 2))).astype(np.float32))
     with pytest.warns(UserWarning, match="will be exact; in so few dimensions"):
         index.train("l2", method="graph", max_k=10)
 

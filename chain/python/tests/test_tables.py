@@ -64,7 +64,8 @@ def test_arrow_and_parquet_give_the_same_vectors_and_ids(tmp_path):
         if not pa.types.is_nested(field.type) and field.name != "infinite":
             own = pa.table({"x": np.linspace(0, 1, ROWS), "other": table[field.name]})
             from_both(own, id_column="other")
-            from_both(own, skip_missing=True)
+            # Integers beyond 2^53 are refused unless they are scaled.
+            from_both(own, skip_missing=True, standardize=field.type in (pa.int64(), pa.uint64()))
     kinds = [pa.decimal32(5, 2), pa.decimal64(12, 2), pa.decimal128(30, 2), pa.decimal256(76, 38)]
     columns = {f"c{at}": pa.array([Decimal("-2.50")], kind) for at, kind in enumerate(kinds)}
     assert from_both(pa.table(columns | {"wait": pa.array([10**9], pa.duration("us"))})).tolist() == [[-2.5] * 4]

@@ -315,7 +315,7 @@ def _given_values(name: str, array: NDArray[Any], rounded: NDArray[Any]) -> NDAr
         if (array.dtype.kind != "f" and largest < 2**24) or _native.are_embeddings(head, largest):
             return None
 
-    given: NDArray[np.float64] = np.require(array, np.float64, ["C", "A"])
+    given: NDArray[np.float64] = array.astype(np.float64, order="C", copy=not array.flags.aligned)
     if array.dtype.kind != "f" and largest >= 2**53:
         with np.errstate(invalid="ignore"):
             for row, column in np.argwhere(given.astype(array.dtype) != array)[:1]:

@@ -15,7 +15,7 @@ from sklearn.neighbors import NearestNeighbors
 from .. import _native
 from .._engine import engine
 from .._index import Index
-from .._inputs import Matrix, Rows, as_rows
+from .._inputs import Matrix, Rows
 from .._recall import Target, attach_report
 from .._search import Lists, range_search, search
 from ._parameters import radius_as_threshold
@@ -168,7 +168,9 @@ class PrecomputedSearcher:
 
 
 def _wide(rows: Matrix) -> Rows:
-    return as_rows("X", rows, wide=True)
+    """The estimator has checked the dense rows, and has left them in float64 only if that may matter."""
+    given = np.ascontiguousarray(rows) if rows.dtype == np.float64 else None
+    return Rows("X", len(rows), rows.shape[1], np.ascontiguousarray(rows, np.float32), given=given)
 
 
 def _rounded(rows: Matrix) -> tuple[Matrix, float]:
