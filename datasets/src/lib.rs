@@ -29,7 +29,7 @@ pub use samples::{
 };
 #[doc(hidden)]
 pub use text::{
-    DEFAULT_SHINGLE_WORDS, LONG_TEXT_CHARS, TextTable, Vectorizer, shingles_to_compare,
+    DEFAULT_SHINGLE_WORDS, LONG_TEXT_CHARS, TextTable, Vectorizer, default_weights, shingles_to_compare,
     warnings as text_warnings,
 };
 pub use text::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, tfidf};

@@ -71,7 +71,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(matching::groups, module)?)?;
     module.add_function(wrap_pyfunction!(matching::why_metric_is_needed, module)?)?;
     module.add_function(wrap_pyfunction!(texts::error_cells, module)?)?;
-    module.add_function(wrap_pyfunction!(texts::long_column_warning, module)?)?;
+    module.add_function(wrap_pyfunction!(texts::default_weights, module)?)?;
     module.add_function(wrap_pyfunction!(texts::long_texts, module)?)?;
     module.add_function(wrap_pyfunction!(texts::number_punctuation_warning, module)?)?;
     module.add_function(wrap_pyfunction!(matching::matches, module)?)?;

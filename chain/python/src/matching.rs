@@ -6,23 +6,25 @@ use numpy::IntoPyArray;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::tasks::{
-    self, Block, ComparedTexts, DuplicateOptions, FoundDuplicates, Linkage, Links, Outcome, PairOptions,
-    RowMetric, RowsView, SearchOptions, Tables, blocks,
+    self, Block, ComparedTexts, DuplicateOptions, FoundDuplicates, Linkage, Links, LongTexts, Outcome,
+    PairOptions, RowMetric, RowsView, SearchOptions, Tables, blocks,
 };
-use tensor_datasets::{ShingleOptions, TextTable};
-use tensor_kernels::{Kernels, ScoredPair, Threads, Threshold};
+use tensor_datasets::{ShingleOptions, TermOptions, TextTable};
+use tensor_kernels::{Kernels, ScoredPair, Threshold};
 use tensor_tools::resources::limits_of_mapped;
 
-use crate::engine::Engine;
+use crate::engine::{Engine, control_of};
 use crate::error::{Error, Result};
 use crate::frontend::{PythonFrontend, too_large};
 use crate::memory::append;
 use crate::recall::{PyReport, PyTarget};
 use crate::rows::{PyRows, Rows, Table};
-use crate::texts::{Array, text_work};
+use crate::texts::{Array, PyTermOptions, text_work};
 
 /// Characters of a label in a report.
 const LABEL_CHARS: usize = 300;
+/// The usual share of hashing long texts in the time of grouping them.
+const SHINGLING_SHARE: f64 = 0.5;
 
 /// Left rows, right rows and scores.
 type Matched<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>);
@@ -171,29 +173,47 @@ pub(crate) struct PyTexts {
     is_long: Vec<bool>,
     shingles: NonZeroUsize,
     shingle_metric: String,
-    fold_accents: bool,
-    split_numbers: bool,
+    options: PyTermOptions,
 }
 
 impl PyTexts {
+    fn cells(&self) -> Vec<&str> {
+        self.cells.iter().map(|cell| &**cell).collect()
+    }
+
+    fn shingle_options(&self, terms: &TermOptions) -> ShingleOptions {
+        let mut options = ShingleOptions::new(self.shingles);
+        options.fold_accents = terms.fold_accents;
+        options.threads = terms.threads;
+        options
+    }
+
+    fn long_texts(&self, engine: &Engine, kernels: &Kernels) -> Result<LongTexts> {
+        let cells = self.cells();
+        let table = TextTable::new(&cells, self.width);
+        let options = self.shingle_options(&self.options.on(engine));
+        let metric = self.shingle_metric.parse().map_err(Error::value)?;
+        let control = control_of(kernels).part(SHINGLING_SHARE);
+        LongTexts::new(table, &self.is_long, &options, metric, &control).map_err(too_large)
+    }
+
     fn duplicates(
         &self,
+        engine: &Engine,
         kernels: &Kernels,
         terms: RowsView<'_>,
         blocks: &[Block],
         options: &DuplicateOptions,
     ) -> Result<FoundDuplicates> {
-        let cells = Vec::from_iter(self.cells.iter().map(|cell| &**cell));
-        let mut shingles = ShingleOptions::new(self.shingles);
-        shingles.fold_accents = self.fold_accents;
-        shingles.threads = Threads::from_count(kernels.threads());
-
+        let cells = self.cells();
+        let term_options = self.options.on(engine);
         let texts = ComparedTexts {
             table: TextTable::new(&cells, self.width),
             is_long: &self.is_long,
             terms,
-            whole_numbers: !self.split_numbers,
-            shingles,
+            unweighted: self.options.weights.is_none().then_some(&term_options),
+            whole_numbers: term_options.whole_numbers,
+            shingles: self.shingle_options(&term_options),
             shingle_metric: self.shingle_metric.parse().map_err(Error::value)?,
         };
         tasks::text_duplicates(kernels, &PythonFrontend, texts, blocks, options)
@@ -226,7 +246,7 @@ pub(crate) fn duplicates<'py>(
         let (limits, warning) =
             if options.is_mapped { limits_of_mapped(rows, engine.threads()) } else { Default::default() };
         let result = match &texts {
-            Some(texts) => texts.duplicates(kernels, rows, &blocks, &task_options)?,
+            Some(texts) => texts.duplicates(engine, kernels, rows, &blocks, &task_options)?,
             None => tasks::duplicates_within(
                 kernels,
                 &PythonFrontend,
@@ -257,7 +277,7 @@ pub(crate) fn duplicates<'py>(
     Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings, recall))
 }
 
-/// The lowest row of each row's group, and the recall.
+/// The lowest row of each row's group, and the recall. There are `texts` if some of them are long.
 #[pyfunction]
 pub(crate) fn groups<'py>(
     py: Python<'py>,
@@ -266,22 +286,39 @@ pub(crate) fn groups<'py>(
     options: DedupeOptions,
     linkage: &str,
     keys: Option<Vec<PyBackedStr>>,
+    texts: Option<PyTexts>,
 ) -> Result<(Array<'py, i64>, Option<PyReport>)> {
     let rows = rows.borrow()?;
     let task_options = options.of_task()?;
     let pairs = &task_options.pairs;
 
-    let (labels, recall) = engine.run_any(py, rows.work_with(&rows), |kernels| {
+    let linkage = match linkage {
+        "single" => Linkage::Single,
+        "average" => Linkage::Average,
+        _ => Linkage::Third,
+    };
+
+    let work =
+        rows.work_with(&rows).saturating_add(texts.as_ref().map_or(0, |texts| text_work(&texts.cells)));
+    let (labels, recall) = engine.run_any(py, work, |kernels| {
         let table = rows.table()?;
         let rows = table.view();
         let blocks = matchable_blocks(rows.rows(), keys.as_deref(), &options.unmatchable)?;
 
-        let by = |linkage| tasks::groups(kernels, &PythonFrontend, rows, &blocks, pairs, linkage);
-        let found = match linkage {
+        let found = if let Some(texts) = &texts {
+            texts.long_texts(engine, kernels)?.groups(
+                kernels,
+                &PythonFrontend,
+                rows,
+                &blocks,
+                pairs,
+                linkage,
+            )?
+        } else if linkage == Linkage::Single {
             // No pairs are counted here, so the components are those of `dedupe`.
-            "single" => tasks::duplicates(kernels, &PythonFrontend, rows, Some(&blocks), &task_options)?,
-            "average" => by(Linkage::Average)?,
-            _ => by(Linkage::Third)?,
+            tasks::duplicates(kernels, &PythonFrontend, rows, Some(&blocks), &task_options)?
+        } else {
+            tasks::groups(kernels, &PythonFrontend, rows, &blocks, pairs, linkage)?
         };
 
         let mut labels = Vec::from_iter((0..).take(rows.rows()));

@@ -29,20 +29,20 @@ pub(crate) type Csr<'py> = (Array<'py, usize>, Array<'py, u32>, Array<'py, f32>)
 pub(crate) struct PyTermOptions {
     terms: String,
     fold_accents: bool,
-    weights: Option<Vec<f32>>,
+    pub(crate) weights: Option<Vec<f32>>,
     split_numbers: bool,
 }
 
 impl PyTermOptions {
     /// With the threads of an engine.
-    pub(crate) fn on(self, engine: &Engine) -> TermOptions {
+    pub(crate) fn on(&self, engine: &Engine) -> TermOptions {
         let mut options = TermOptions::new(match &*self.terms {
             "sets" => Terms::Items,
             "words" => Terms::Words,
             _ => Terms::Trigrams,
         });
         options.fold_accents = self.fold_accents;
-        options.weights = self.weights.unwrap_or(options.weights);
+        options.weights = self.weights.clone().unwrap_or(options.weights);
         options.whole_numbers = !self.split_numbers;
         options.threads = engine.threads();
         options
@@ -101,20 +101,20 @@ pub(crate) fn number_punctuation_warning(
     py.detach(|| text_warnings::of_number_punctuation(left, right, "split_numbers=True", engine.threads()))
 }
 
-/// A warning if one of the columns `names` outweighs the first. The `cells` come row by row.
+/// The weights of `width` columns, unless all weigh 1. The `cells` come row by row.
 #[pyfunction]
-pub(crate) fn long_column_warning(
+pub(crate) fn default_weights(
     py: Python<'_>,
     engine: &Engine,
-    names: Vec<String>,
     cells: Vec<PyBackedStr>,
+    width: NonZeroUsize,
     options: PyTermOptions,
-) -> Option<String> {
+) -> Result<Option<Vec<f32>>> {
     let options = options.on(engine);
-    let width = names.len().max(1);
+    let width = width.get();
     let of_row = |row: usize| cells[row * width..][..width].iter().map(|cell| &**cell).collect();
-    let argument = |weights: &str| format!("weights=[{}]", weights.replace(',', ", "));
-    py.detach(|| text_warnings::of_long_column(&names, cells.len() / width, of_row, &options, argument))
+    py.detach(|| tensor_datasets::default_weights(width, cells.len() / width, of_row, &options))
+        .map_err(too_large)
 }
 
 /// The number of columns, and for each list the set of shingles of each text.

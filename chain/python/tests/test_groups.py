@@ -87,3 +87,31 @@ def test_many_equal_rows_are_one_group_by_the_dot_product() -> None:
 def test_an_unknown_linkage_is_refused() -> None:
     with pytest.raises(ValueError, match="linkage: got 'ward'"):
         tc.groups(LINE, 1, linkage="ward")
+
+
+def article(seed: int, words: int) -> str:
+    """All articles have the same words, and so nearly the same trigrams."""
+    return " ".join(
+        np.random.default_rng(seed).choice(["fern", "moss", "reed", "lily", "sage", "mint", "rose", "iris"], words)
+    )
+
+
+@pytest.mark.parametrize("linkage", ["third", "single", "average"])
+def test_long_texts_are_grouped_by_their_shingles(linkage: str, tmp_path: Path) -> None:
+    long = [article(0, 200), article(1, 200), article(0, 199)]
+    around_the_limit = [article(2, 59), article(2, 61)]
+    texts = ["Acme Trading Ltd", *long, *around_the_limit, "Trading Ltd, ACME", ""]
+    expected = [0, 1, 2, 1, 4, 4, 0, 7]
+    assert tc.groups(texts, 0.8, linkage=linkage).labels.tolist() == expected
+    assert tc.groups(long, 0.8, linkage=linkage).labels.tolist() == [0, 1, 0]
+    assert tc.groups(long, 0.8, linkage=linkage, terms="trigrams").labels.tolist() == [0, 0, 0]
+
+    command = f"pairs a.txt --text --threshold 0.8 --groups --linkage {linkage} --report a.html"
+    (tmp_path / "a.txt").write_text("\n".join(texts[:-1]))
+    mixed = run(tmp_path, command)
+    assert {row["row"]: row["group"] for row in mixed["results"]} == {0: 0, 6: 0, 1: 1, 3: 1, 4: 4, 5: 4}
+    assert (mixed["metric"], mixed["long_text_metric"]) == ("cosine", "jaccard")
+
+    (tmp_path / "a.txt").write_text("\n".join(long))
+    only_long = run(tmp_path, command)
+    assert (only_long["metric"], only_long["largest_group"]) == ("jaccard", 2)

@@ -202,3 +202,22 @@ def test_numbers_that_are_compared_as_words_get_a_warning():
 def test_the_nearest_kept_row_is_named_on_request():
     kept = [tc.dedupe([[0], [5], [4]], 4, metric="l2", nearest=nearest).kept.tolist() for nearest in (False, True)]
     assert kept == [[0], [1]]
+
+
+@pytest.mark.parametrize(
+    ("columns", "options", "threshold"),
+    [
+        (["name"], {}, 0.7),
+        (["name"], {"one_to_one": True}, 0.6),
+        (["name", "town"], {}, 0.6),
+        (["name", "town"], {"one_to_one": True}, 0.5),
+        (["name"], {"shingles": 1}, 0.8),
+    ],
+)
+def test_the_default_threshold_suits_the_call(columns: list[str], options: dict, threshold: float) -> None:
+    letters = np.random.default_rng(0).choice(list("abcdefghijklmnopqrstuvwxyz"), size=(100, 10, 5))
+    words = [list(map("".join, row)) for row in letters]
+    left = pd.DataFrame({"name": map(" ".join, words), "town": "Oslo"})[columns]
+    right = left.assign(name=[" ".join(row[: at % 10 + 1]) for at, row in enumerate(words)])
+    scores = tc.match(left, right, **options).score
+    assert threshold <= scores.min() < threshold + 0.1

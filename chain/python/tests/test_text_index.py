@@ -134,8 +134,8 @@ def test_a_pickle_keeps_the_options_and_the_names_and_types_of_columns():
 
 def test_a_later_format_is_refused():
     index = tc.TextIndex(TEXTS)
-    with pytest.raises(ValueError, match="format version 2, expected 1"):
-        index.__setstate__({**index.__getstate__(), "version": 2})
+    with pytest.raises(ValueError, match="format version 3, expected 1 to 2"):
+        index.__setstate__({**index.__getstate__(), "version": 3})
 
 
 @pytest.mark.parametrize(

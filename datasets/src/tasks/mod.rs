@@ -47,7 +47,7 @@ pub use duplicates::{
 };
 pub use fixed_point::coarse_column;
 pub use frontend::{Frontend, SearchStages};
-pub use groups::{Linkage, groups};
+pub use groups::{Linkage, LongTexts, groups};
 pub use kmeans::{Clustering, GivenClustering, kmeans, kmeans_as_given};
 pub use metric::RowMetric;
 #[doc(hidden)]

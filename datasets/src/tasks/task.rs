@@ -34,6 +34,26 @@ pub struct Outcome {
     pub recall: Option<RecallReport>,
 }
 
+impl Outcome {
+    /// The outcome of a task that has two steps.
+    pub(super) fn followed_by(mut self, later: Self) -> Self {
+        if let Some(info) = later.info {
+            self.add_run(info);
+        }
+        self.backends.extend(later.backends);
+        if let Some(report) = later.recall {
+            self.recall.get_or_insert_default().merge(report);
+        }
+        self
+    }
+
+    fn add_run(&mut self, info: RunInfo) {
+        let earlier = self.info.map_or(Duration::ZERO, |earlier| earlier.elapsed);
+        self.info = Some(RunInfo { elapsed: earlier + info.elapsed, ..info });
+        self.backends.insert(info.backend);
+    }
+}
+
 /// A task while it runs.
 pub(super) struct Task<'a, F> {
     pub(super) frontend: &'a F,
@@ -94,9 +114,7 @@ impl<'a, F: Frontend> Task<'a, F> {
     }
 
     pub(super) fn record_run(&mut self, info: RunInfo) {
-        let earlier = self.outcome.info.map_or(Duration::ZERO, |earlier| earlier.elapsed);
-        self.outcome.info = Some(RunInfo { elapsed: earlier + info.elapsed, ..info });
-        self.outcome.backends.insert(info.backend);
+        self.outcome.add_run(info);
     }
 
     pub(super) fn record_recall(&mut self, report: RecallReport) {

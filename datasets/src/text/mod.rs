@@ -19,4 +19,4 @@ pub(crate) mod words;
 pub use shingles::{ShingleOptions, shingles, shingles_to_compare};
 pub use stop_words::ENGLISH_STOP_WORDS;
 pub use table::{DEFAULT_SHINGLE_WORDS, LONG_TEXT_CHARS, TextTable};
-pub use tfidf::{TermOptions, Terms, TextRows, Vectorizer, tfidf};
+pub use tfidf::{TermOptions, Terms, TextRows, Vectorizer, default_weights, tfidf};

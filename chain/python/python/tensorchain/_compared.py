@@ -16,7 +16,16 @@ from ._frames import column_names, components, read_once
 from ._inputs import Matrix, Rows, as_rows, integer, threshold_text, warn_if_packed
 from ._mapped import is_mapped
 from ._progress import Report, part
-from ._texts import Texts, as_texts, check_inferred_texts, holds_texts, term_options, text_rows, unmatchable_rows
+from ._texts import (
+    TermOptions,
+    Texts,
+    as_texts,
+    check_inferred_texts,
+    holds_texts,
+    term_options,
+    text_rows,
+    unmatchable_rows,
+)
 
 # The usual share of turning texts into rows in the time of a call. Few texts share a shingle, so that join is quick.
 _TERMS_SHARE = 0.3
@@ -27,7 +36,7 @@ DEFAULT_SHINGLES = 5
 
 
 class ComparedTexts(NamedTuple):
-    """What `dedupe` needs of texts beside the rows of their terms."""
+    """What `dedupe` and `groups` need of texts beside the rows of their terms."""
 
     cells: list[str]
     width: int
@@ -35,8 +44,7 @@ class ComparedTexts(NamedTuple):
     """For each row, whether it is compared by its shingles. It then has no terms."""
     shingles: int
     shingle_metric: str
-    fold_accents: bool
-    split_numbers: bool
+    options: TermOptions
 
 
 class Compared(NamedTuple):
@@ -119,31 +127,37 @@ class Reading(NamedTuple):
         terms = "trigrams" if self.terms is None else self.terms
         table = as_texts("data", data, terms)
         if self.dedupes and terms != "sets":
-            return self._for_dedupe(table, terms, pool, report)
+            return self._with_wording(table, terms, self._long_rows(table), pool, report)
+        if self.shingles is None and len(table.columns) == 1 and any(is_long := self._long_rows(table)):
+            return self._with_wording(table, terms, is_long, pool, report)
 
         share = share_of_texts(self.shingles)
         reader = reporting_to(pool, part(report, 0.0, share))
         [rows] = text_rows(reader, [table], terms, self.shingles, self.fold_accents, self.weights, self.split_numbers)
         return Compared(rows, self.metric, table.joined, share)
 
-    def _for_dedupe(self, table: Texts, terms: str, pool: _native.Engine, report: Report | None) -> Compared:
-        """Leaves the shingles to the search for duplicates."""
+    def _long_rows(self, table: Texts) -> list[bool]:
+        """For each row, whether it is compared by its shingles."""
+        if self.shingles is None and self.terms is None and self.weights is None and self.metric in _EITHER_SCORE:
+            return _native.long_texts(table.cells(), len(table.columns))
+        return [self.shingles is not None] * len(table.joined)
+
+    def _with_wording(
+        self, table: Texts, terms: str, is_long: list[bool], pool: _native.Engine, report: Report | None
+    ) -> Compared:
+        """Leaves the shingles to the search for duplicates or groups."""
         options = term_options(terms, self.shingles, self.fold_accents, self.weights, self.split_numbers)
         cells, width = table.cells(), len(table.columns)
-        if self.shingles is None and self.terms is None and self.weights is None and self.metric in _EITHER_SCORE:
-            is_long = _native.long_texts(cells, width)
-        else:
-            is_long = [self.shingles is not None] * len(table.joined)
         words = DEFAULT_SHINGLES if self.shingles is None else integer("shingles", self.shingles, 1)
         shingle_metric = self.metric if self.has_metric else "jaccard"
-        wording = ComparedTexts(
-            cells, width, is_long, words, shingle_metric, options.fold_accents, options.split_numbers
-        )
+        wording = ComparedTexts(cells, width, is_long, words, shingle_metric, options)
 
         share = _TERMS_SHARE * is_long.count(False) / max(len(is_long), 1)
         reader = reporting_to(pool, part(report, 0.0, share))
         if not any(is_long):
-            [rows] = text_rows(reader, [table], terms, None, self.fold_accents, self.weights, self.split_numbers)
+            # The search for duplicates applies the default weights.
+            weights = [1.0] * width if self.weights is None and width > 1 else self.weights
+            [rows] = text_rows(reader, [table], terms, None, self.fold_accents, weights, self.split_numbers)
             return Compared(rows, self.metric, table.joined, share, wording=wording)
 
         short = ["" if long else text for text, long in zip(table.joined, is_long, strict=True)]

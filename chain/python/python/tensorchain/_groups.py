@@ -59,6 +59,8 @@ def groups(
 ) -> Groups:
     """Divides texts or vectors into groups of similar ones, as the command ``pairs --groups`` does.
 
+    In one column of texts, the long ones are compared by their shingles, as in `dedupe`.
+
     Args:
         data: As for `dedupe`, and so are the arguments that are not listed here.
         threshold: The least score of a pair, or its largest distance.
@@ -74,19 +76,20 @@ def groups(
     [0, 0, 0, 0, 4]
     """
     linkage = choice("linkage", linkage, ("third", "single", "average"))
+    has_metric = metric is not None
     metric = check_any_metric(default_metric(terms, shingles) if metric is None else metric, packed)
     target = recall_target(recall, seed)
     pool = engine(threads, device)
 
     with reporting(progress, "groups") as report:
         data, block = read_each(data=data, block=block)
-        reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers)
+        reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers, has_metric=has_metric)
         compared = reading.compared(data, pool, report)
         options = compared.options(threshold, target) | {"chains": True, "nearest": False}
         keys = None if block is None else as_keys(block, None, [compared.rows])[0]
 
         pool = reporting_to(pool, part(report, compared.share, 1.0))
-        labels, reached = _native.groups(pool, compared.rows, options, linkage, keys)
+        labels, reached = _native.groups(pool, compared.rows, options, linkage, keys, compared.wording)
 
     sizes = np.bincount(labels)
     sizes = sizes[sizes > 1]

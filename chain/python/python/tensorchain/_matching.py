@@ -61,7 +61,7 @@ def match(
     left: Column,
     right: Column = None,
     *,
-    threshold: float = 0.8,
+    threshold: float | None = None,
     k: int | None = None,
     one_to_one: bool = False,
     weights: Sequence[float] | None = None,
@@ -83,12 +83,14 @@ def match(
             a row with an error such as ``#REF!``, or one without its first cell and half of its cells or more.
             Numbers and dates are spelled as the commands spell them, such as ``10115`` and ``1990-01-02``.
         right: Texts to match them with. By default `left` is matched with itself.
-        threshold: From 0.0001 to 1.
+        threshold: From 0.0001 to 1. By default 0.7, which is lowered by 0.1 for a table of several columns, and by 0.1
+            with `one_to_one`. For shingles and sets it is 0.8.
         k: Only the best `k` matches of each left text, best first. By default all pairs, in ascending order, and
             within one list each pair once.
         one_to_one: Links each text to at most one of the other list. The best pairs are taken first, and a tie goes
             to the lower row. ``numpy.delete(numpy.arange(len(left)), found.left)`` gives the unmatched rows.
-        weights: How many times the terms of each column of a table count, in the order of its columns.
+        weights: How many times the terms of each column of a table count, in the order of its columns. By default
+            once, but a long column such as a description counts much less than the first.
         terms: ``trigrams`` for names, ``words`` for longer texts, or ``sets`` for lists of tags or ids, which are
             compared by their Jaccard index.
         shingles: Instead of `terms`, compares the sets of all runs of so many words by their Jaccard index, such as 5
@@ -110,7 +112,6 @@ def match(
     ([0], [2], ['ACME INC'])
     """
     metric = default_metric(terms, shingles)
-    limit = match_threshold(threshold, metric)
     pool = engine(threads, "cpu")
     if (right_block is not None) != (right is not None and block is not None):
         raise ValueError("right_block: is needed with both right and block, and only then")
@@ -119,6 +120,7 @@ def match(
     with reporting(progress, "match") as report:
         left, right, block, right_block = read_each(left=left, right=right, block=block, right_block=right_block)
         lists = [as_texts("left", left, terms)]
+        limit = match_threshold(threshold, metric, len(lists[0].columns), one_to_one)
         if right is not None:
             right = in_order_of(column_names(left), right, leaves_out=weights is not None)
             lists.append(as_texts("right", right, terms))
@@ -235,8 +237,19 @@ def dedupe(
     return result
 
 
-def match_threshold(threshold: float, metric: str) -> str:
+def match_threshold(threshold: float | None, metric: str, columns: int, one_to_one: bool = False) -> str:
+    if threshold is None:
+        return _default_threshold(metric, columns, one_to_one)
     limit = threshold_text(threshold, metric)
     if Decimal(limit) < _LEAST_THRESHOLD:
         raise ValueError(f"threshold: got {limit}, expected at least {_LEAST_THRESHOLD}")
     return limit
+
+
+def _default_threshold(metric: str, columns: int, one_to_one: bool) -> str:
+    """The cosines are those with the best mean F1 on the labelled sets of ``bench/match_default.py``."""
+    if metric == "jaccard":
+        return "0.8"
+    if columns > 1:
+        return "0.5" if one_to_one else "0.6"
+    return "0.6" if one_to_one else "0.7"

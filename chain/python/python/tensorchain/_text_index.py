@@ -14,9 +14,9 @@ from ._frames import read_once
 from ._inputs import integer, scipy_sparse
 from ._matching import Matches, match_threshold
 from ._progress import Progress, reporting
-from ._texts import TermOptions, Texts, as_texts, in_order_of, term_options, unmatchable_rows, warn_of_long_column
+from ._texts import TermOptions, Texts, as_texts, in_order_of, term_options, unmatchable_rows, with_default_weights
 
-_PICKLE_VERSION = 1
+_PICKLE_VERSION = 2
 
 
 class TextIndex:
@@ -54,14 +54,14 @@ class TextIndex:
             table = as_texts("texts", texts, terms)
             options = term_options(terms, None, fold_accents, weights, split_numbers)
             pool = engine(threads, "cpu", report)
-            warn_of_long_column(pool, table, options)
+            options = with_default_weights(pool, [table], options)
             self._build(table, options, unmatchable_rows(table), pool)
 
     def match(
         self,
         queries: Column,
         *,
-        threshold: float = 0.8,
+        threshold: float | None = None,
         k: int | None = None,
         threads: int | None = None,
         progress: Progress = False,
@@ -70,14 +70,15 @@ class TextIndex:
 
         Args:
             queries: One string, or texts as for `tensorchain.match`.
-            threshold: From 0.0001 to 1.
+            threshold: From 0.0001 to 1. By default as for `tensorchain.match`.
             k: Only the best `k` matches of each query, best first. By default all, in the order of the list.
             threads: As for `tensorchain.search`, and so is `progress`.
 
         Returns:
             Pairs whose `left` is the position of a query, and whose `right` is a position in the list.
         """
-        limit = match_threshold(threshold, "jaccard" if self._options.terms == "sets" else "cosine")
+        metric = "jaccard" if self._options.terms == "sets" else "cosine"
+        limit = match_threshold(threshold, metric, len(self._table.columns))
         k = None if k is None else integer("k", k, 1)
         with reporting(progress, "match") as report:
             table = self._read("queries", queries)
@@ -129,9 +130,10 @@ class TextIndex:
         }
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        if state["version"] != _PICKLE_VERSION:
+        if state["version"] not in range(1, _PICKLE_VERSION + 1):
             raise ValueError(
-                f"got a TextIndex of format version {state['version']}, expected {_PICKLE_VERSION}; upgrade tensorchain"
+                f"got a TextIndex of format version {state['version']}, expected 1 to {_PICKLE_VERSION}; "
+                "upgrade tensorchain"
             )
 
         types = [None if example is None else _native.spell([example])[1] for example in state["types"]]
@@ -146,7 +148,8 @@ class TextIndex:
 
     def _read(self, name: str, data: Column) -> Texts:
         data = [data] if isinstance(data, str) else read_once(name, data)
-        data = in_order_of(self._table.labels, data, leaves_out=self._options.weights is not None)
+        has_weights = self._options.weights is not None and not self._options.has_default_weights
+        data = in_order_of(self._table.labels, data, leaves_out=has_weights)
         return as_texts(name, data, self._options.terms)
 
     def _cells(self, table: Texts, emptied_rows: list[int]) -> list[str]:

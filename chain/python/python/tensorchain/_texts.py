@@ -38,6 +38,14 @@ class Texts(NamedTuple):
         """Row by row."""
         return self.joined if len(self.columns) == 1 else list(chain.from_iterable(zip(*self.columns, strict=True)))
 
+    def with_width(self, width: int) -> Texts:
+        """With so many columns. Missing ones are empty, and further ones become a part of the first."""
+        first, *others = self.columns or [[]]
+        if len(self.columns) > width:
+            first = _joined([first, *self.columns[width:]], _SEPARATOR)
+        empty = [[""] * len(first)] * (width - 1 - len(others))
+        return self._replace(columns=[first, *others[: width - 1], *empty])
+
     def beside(self, other: Texts) -> Texts:
         """The texts in the spelling that they share with another table, whose columns may have other types."""
         if len(self.columns) != len(other.columns):
@@ -61,11 +69,14 @@ class TermOptions(NamedTuple):
     fold_accents: bool
     weights: list[float] | None
     split_numbers: bool
+    has_default_weights: bool = False
 
     def cells_of(self, texts: Texts) -> list[str]:
         """Row by row, one text for each weight."""
         if self.weights is None:
             return texts.joined
+        if self.has_default_weights:
+            return texts.with_width(len(self.weights)).cells()
         if len(self.weights) != len(texts.columns):
             raise ValueError(
                 f"weights: got {len(self.weights)}, expected {len(texts.columns)}, one for each column of {texts.name}"
@@ -202,9 +213,8 @@ def text_rows(
         words = integer("shingles", shingles, 1)
         dim, matrices = _native.shingles(pool, [texts.joined for texts in lists], words, bool(fold_accents))
     else:
+        options = with_default_weights(pool, lists, options)
         dim, matrices = _native.tfidf(pool, [options.cells_of(texts) for texts in lists], options)
-        for texts in lists:
-            warn_of_long_column(pool, texts, options)
         if terms != "sets" and not split_numbers:
             note = _native.number_punctuation_warning(pool, [texts.joined for texts in lists])
             if note is not None:
@@ -214,13 +224,14 @@ def text_rows(
     return list(map(_without_gaps, lists, sides))
 
 
-def warn_of_long_column(pool: _native.Engine, texts: Texts, options: TermOptions) -> None:
-    """Warns if a column outweighs the first, unless the caller has chosen weights."""
-    if len(texts.columns) < 2 or options.weights is not None or options.terms == "sets":
-        return
-    names = texts.labels or [str(at) for at in range(len(texts.columns))]
-    if note := _native.long_column_warning(pool, names, texts.cells(), options):
-        warn(f"{texts.name}: {note}")
+def with_default_weights(pool: _native.Engine, lists: list[Texts], options: TermOptions) -> TermOptions:
+    """Weighs down the long columns, unless the caller has chosen weights."""
+    width = max(len(texts.columns) for texts in lists)
+    if width < 2 or options.weights is not None:
+        return options
+    cells = list(chain.from_iterable(texts.with_width(width).cells() for texts in lists))
+    weights = _native.default_weights(pool, cells, width, options)
+    return options._replace(weights=weights, has_default_weights=weights is not None)
 
 
 def unmatchable_rows(texts: Texts) -> list[int]:

@@ -90,7 +90,7 @@ impl Duplicates {
 
     /// Finishes a block of texts that was chained in two steps. Where an end of a chain is long, it gets the score of
     /// the `shingles`.
-    pub(super) fn score_chains(
+    pub(in crate::tasks) fn score_chains(
         &mut self,
         block: &[u32],
         is_long: &[bool],
@@ -107,7 +107,7 @@ impl Duplicates {
     }
 
     /// The row that is kept in the place of this one, which may be itself.
-    pub(super) fn kept_for(&self, row: usize) -> usize {
+    pub(in crate::tasks) fn kept_for(&self, row: usize) -> usize {
         self.kept[row] as usize
     }
 

@@ -25,6 +25,7 @@ use self::joiner::{Access, BatchedRows, BlockJoiner, failure};
 use self::local_store::LocalStore;
 pub use self::local_store::{Limits, least_working_memory};
 pub(super) use self::score::score;
+pub(super) use self::texts::NEARLY_LONG_CHARS;
 pub use self::texts::{ComparedTexts, text_duplicates};
 use super::frontend::Frontend;
 use super::pairs::PairOptions;

@@ -3,6 +3,7 @@
 use tensor_kernels::SparseMetric;
 
 use crate::tasks::metric::RowMetric;
+use crate::tasks::pairs::PairOptions;
 use crate::tasks::rows::RowsView;
 
 /// Sums in f64 in ascending dimension, as the kernels' scores are.
@@ -22,6 +23,20 @@ pub(in crate::tasks) fn score(
     let left = rows.stored(left).1;
     let right = rows.stored(right).1;
     score_of_columns(left.iter().zip(right.iter()).map(|(&a, &b)| [a, b]), metric)
+}
+
+/// Whether two rows are within the threshold, or miss it only by the rounding of their [`score`].
+pub(super) fn reaches_threshold(
+    rows: RowsView<'_>,
+    left: usize,
+    right: usize,
+    options: &PairOptions,
+) -> bool {
+    const ROUNDING: f64 = 1e-9;
+
+    let score = score(rows, left, right, options.metric);
+    let threshold = options.threshold.to_f64();
+    options.metric.nearest_first(score, threshold).is_le() || (score - threshold).abs() < ROUNDING
 }
 
 /// The values of two rows in each column that either of them stores, ascending.

@@ -10,6 +10,7 @@ use tensor_kernels::{Control, KernelError, Kernels, SparseBatch, SparseMetric};
 
 use super::conditional::Conditional;
 use super::joiner::{Access, BlockJoiner};
+use super::score::reaches_threshold;
 use super::{DuplicateOptions, Duplicates, FoundDuplicates, NEAREST_SHARE};
 use crate::memory::check_memory;
 use crate::tasks::corpus::dropped_among;
@@ -18,10 +19,10 @@ use crate::tasks::metric::RowMetric;
 use crate::tasks::pairs::PairOptions;
 use crate::tasks::rows::{Block, RowsView, Tables};
 use crate::tasks::task::Task;
-use crate::text::conditions::{Records, Wordings};
-use crate::text::{LONG_TEXT_CHARS, ShingleOptions, TextTable, shingles_to_compare};
+use crate::text::conditions::{Records, Wordings, weighted_terms};
+use crate::text::{LONG_TEXT_CHARS, ShingleOptions, TermOptions, TextTable, shingles_to_compare};
 
-const NEARLY_LONG_CHARS: usize = LONG_TEXT_CHARS * 2 / 3;
+pub(in crate::tasks) const NEARLY_LONG_CHARS: usize = LONG_TEXT_CHARS * 2 / 3;
 /// From so many rows on, a block goes to the search that `corpus` has, which lists no pairs of rows that stay.
 const MIN_SEARCHED_ROWS: usize = if cfg!(test) { 32 } else { 256 };
 /// What the conditions and the search for copies take for each row, and for each byte of a text with shingles.
@@ -36,6 +37,9 @@ pub struct ComparedTexts<'a> {
     pub is_long: &'a [bool],
     /// A row for each text. Those of long texts are not read.
     pub terms: RowsView<'a>,
+    /// The options of those terms, unless the user has chosen weights. A long column then gets its default weight, and
+    /// a duplicate must reach the threshold both with that and without.
+    pub unweighted: Option<&'a TermOptions>,
     /// As [`TermOptions::whole_numbers`](crate::text::TermOptions::whole_numbers).
     pub whole_numbers: bool,
     /// Its `fold_accents` applies to the terms too.
@@ -56,8 +60,13 @@ pub fn text_duplicates<F: Frontend>(
     let failure = |error| failure(frontend, error);
     check_memory(MEMORY_PER_ROW * rows as u64).map_err(failure)?;
     let by_terms = PairOptions { skip_empty_rows: true, ..options.pairs };
+    let control = control_of(&kernels.part(0.0));
+    let weighted =
+        texts.unweighted.map(|options| weighted_terms(texts.table, texts.is_long, options, &control));
+    let weighted = weighted.transpose().map_err(failure)?.flatten();
     let mut job = Job {
-        texts,
+        texts: ComparedTexts { terms: weighted.as_ref().map_or(texts.terms, RowsView::Sparse), ..texts },
+        unweighted_terms: weighted.is_some().then_some(texts.terms),
         options,
         by_terms,
         by_shingles: PairOptions { metric: texts.shingle_metric, ..by_terms },
@@ -83,6 +92,8 @@ pub fn text_duplicates<F: Frontend>(
 
 struct Job<'a> {
     texts: ComparedTexts<'a>,
+    /// If the terms of the `texts` have default weights.
+    unweighted_terms: Option<RowsView<'a>>,
     options: &'a DuplicateOptions,
     by_terms: PairOptions,
     by_shingles: PairOptions,
@@ -164,8 +175,13 @@ impl Job<'_> {
         let stand_ins = if chains { Vec::new() } else { self.leave_short_pairs_to_terms(&long) };
         let is_open = |row: usize| !is_long[row] && (chains || self.duplicates.is_kept(row));
         let short = Vec::from_iter(block.iter().copied().filter(|&row| is_open(row as usize)));
-        let allows_drop =
-            &mut |kept, row| stand_ins.binary_search(&row).is_err() && self.records.allow_drop(kept, row);
+        let allows_drop = &mut |kept, row| {
+            stand_ins.binary_search(&row).is_err()
+                && self
+                    .unweighted_terms
+                    .is_none_or(|terms| reaches_threshold(terms, kept, row, &self.by_terms))
+                && self.records.allow_drop(kept, row)
+        };
         let joiner = BlockJoiner::new(task, &dropping, Access::Copied(terms), &self.by_terms);
         self.duplicates.add_or_chain(
             &mut Conditional { joiner, table, allows_drop },

@@ -1,14 +1,17 @@
 //! The task of dividing rows into groups of similar ones.
 //!
 //! Single linkage gives the connected components, which are the chains of `duplicates`. The rule of a `third` and
-//! `average` linkage keep a few stray pairs from joining different groups.
+//! `average` linkage keep a few stray pairs from joining different groups. `long_texts` gives each text of a column the
+//! score that suits it.
 
 mod average;
+mod long_texts;
 mod third;
 
 use tensor_kernels::{KernelError, Kernels, ScoredPair, SparseMetric, Threads};
 
 use self::average::Agglomeration;
+pub use self::long_texts::LongTexts;
 use super::duplicates::{DuplicateOptions, Duplicates, FoundDuplicates, duplicates, score};
 use super::frontend::Frontend;
 use super::pairs::{PairOptions, pairs};

@@ -6,6 +6,7 @@
 //! | shingles | it has a passage of its own, and shares mainly what many rows have | `passages` |
 //! | shingles | the first of several cells differs as such a message does | `messages` |
 //! | terms | each first cell has a number or a symbol that the other lacks, or two cells are swapped | `records` |
+//! | terms | the table has a long column, and the score misses the threshold under one of two weightings | `weighting` |
 //!
 //! The conditions can keep thousands of rows that all reach the threshold with each other, such as chats with one
 //! prompt. [`Wording::rarest_evidence`] spares a join their pairs.
@@ -13,10 +14,12 @@
 mod messages;
 mod passages;
 mod records;
+mod weighting;
 mod wordings;
 
 pub(crate) use self::passages::Passages;
 pub(crate) use self::records::Records;
+pub(crate) use self::weighting::weighted_terms;
 pub(crate) use self::wordings::Wordings;
 
 /// The shingles of a row, as the conditions see them.

@@ -2,11 +2,12 @@
 //!
 //! [`fit`] takes the texts in [`rounds`] of tasks. Each task has a [`counter`], which looks terms up in the
 //! [`vocabulary`] and adds up their [`occurrences`]. The [`counts`] are weighted once all are known.
-//! A [`vectorizer`] keeps the weights for later texts.
+//! A [`vectorizer`] keeps the weights for later texts, and [`long_columns`] chooses those of a table's columns.
 
 mod counter;
 mod counts;
 mod fit;
+mod long_columns;
 mod occurrences;
 mod rounds;
 #[cfg(test)]
@@ -19,8 +20,8 @@ use std::io;
 
 use tensor_kernels::{Control, KernelError, SparseBatch, Threads};
 
-use self::counter::Counter;
 use self::fit::Fit;
+pub use self::long_columns::default_weights;
 use self::rounds::Cells;
 pub use self::vectorizer::Vectorizer;
 use crate::memory::check_memory;
@@ -28,6 +29,8 @@ use crate::text::words::without_accents;
 
 /// What a term takes while it is spelled out: a place in two lists, and a small allocation.
 const SPELLED_TERM_BYTES: u64 = 64;
+/// The least weight of a column.
+const MIN_WEIGHT: f32 = 0.001;
 
 /// What is counted in a text. A word is a run of letters and digits with their marks, case-folded and normalised, or a
 /// symbol such as `<`, `€` or an emoji.
@@ -77,7 +80,7 @@ impl TermOptions {
     }
 
     fn check_weights(&self, texts: usize) -> io::Result<()> {
-        let problem = match self.weights.iter().find(|weight| !(0.001..=1_000.0).contains(*weight)) {
+        let problem = match self.weights.iter().find(|weight| !(MIN_WEIGHT..=1_000.0).contains(*weight)) {
             Some(weight) => format!("got the weight {weight}, expected 0.001 to 1000"),
             None if texts.checked_rem(self.weights.len()) == Some(0) => return Ok(()),
             None => format!("got {} weights, expected one for each text of a row", self.weights.len()),
@@ -112,22 +115,6 @@ impl TermOptions {
 pub fn tfidf<T: AsRef<str>>(lists: &[&[T]], terms: Terms) -> Result<Vec<SparseBatch<'static>>, KernelError> {
     let lists = lists.iter().map(|texts| Cells::new(texts)).collect();
     Fit::new::<KernelError>(lists, &TermOptions::new(terms), &|_| Ok(()), &Control::new())?.take_rows(0)
-}
-
-/// For each column of rows with `width` cells, the sum of its squared TF-IDF weights before a row gets unit length.
-/// That is its part in the cosines. `None` if memory is short.
-pub(super) fn column_masses(cells: &[&str], width: usize, options: &TermOptions) -> Option<Vec<f64>> {
-    let options =
-        TermOptions { weights: vec![1.0; width], threads: Threads::from_count(1), ..options.clone() };
-    let fit = Fit::checked(vec![Cells::new(cells)], &options, &Control::new()).ok()?;
-    let idf = fit.idf.as_deref()?;
-
-    let mass = |column: usize| {
-        let mut counter = Counter::new(&fit.analyzer, cells);
-        cells.chunks(width).for_each(|row| counter.add_row(&row[column..=column]));
-        counter.counts.sum_of_squares(idf)
-    };
-    Some((0..width).map(mass).collect())
 }
 
 /// Texts as sparse rows, and what their columns mean.

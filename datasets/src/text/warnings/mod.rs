@@ -1,9 +1,7 @@
 //! Warnings where the score of two texts misleads. The commands and Python share them.
 
-mod long_column;
 mod punctuation;
 
-pub use long_column::of_long_column;
 pub use punctuation::of_number_punctuation;
 
 /// Characters of a text that a warning quotes.

@@ -142,7 +142,8 @@ pub(super) struct InputArgs {
     /// What --text compares [default: trigrams; words for kmeans; in dedupe, --shingles 5 for chats and long texts].
     #[arg(long, requires = "text", conflicts_with = "sets")]
     terms: Option<TermsArg>,
-    /// How many times the terms of each --text column count, separated by commas [default: 1 for each].
+    /// How many times the terms of each --text column count, separated by commas [default: 1, and less for a long column
+    /// after the first].
     #[arg(long, value_name = "WEIGHTS", value_delimiter = ',', requires = "text", conflicts_with = "sets")]
     pub(super) text_weights: Vec<f32>,
     /// Leave out filler words: those in this .txt file or, without FILE, English ones such as "the" and "of".

@@ -11,7 +11,7 @@ use tensor_datasets::files::{
     fits_in_memory, load_with,
 };
 use tensor_datasets::tasks::{RowsView, report};
-use tensor_datasets::{describe_shortage, random_access_warning};
+use tensor_datasets::{TermOptions, describe_shortage, random_access_warning};
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SearchRows, SparseBatch, Threads};
 
 use super::declared_metric;
@@ -37,6 +37,8 @@ pub struct Input {
     pub(super) texts: Option<Texts>,
     /// For each text, whether it is left to its shingles, and so has an empty row. Empty if none is.
     pub(super) is_long: Vec<bool>,
+    /// The options of the terms, if neither the user nor the loading has weighed their columns.
+    pub(super) unweighted: Option<TermOptions>,
     /// The column of each component, if they have names; with `--text`, its term.
     pub(super) columns: Vec<String>,
     /// For each row that `--skip-missing` left out, the number of rows before it that were not.
@@ -67,6 +69,9 @@ pub(super) struct Description {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) long_texts: Option<usize>,
     pub(super) source: Option<String>,
+    /// The weights that the columns of texts were given, because one is long.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) text_weights: Option<Vec<f32>>,
     pub(super) id_column: Option<String>,
     /// Incomplete rows, with `--skip-missing`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -107,6 +112,9 @@ impl fmt::Display for Description {
         if let Some(source) = &self.source {
             write!(f, ", from {source}")?;
         }
+        if let Some(weights) = &self.text_weights {
+            write!(f, " with the weights {}", Vec::from_iter(weights.iter().map(f32::to_string)).join(","))?;
+        }
         self.id_column.as_ref().map_or(Ok(()), |column| write!(f, ", ids from `{column}`"))
     }
 }
@@ -119,6 +127,7 @@ impl Input {
             ids,
             texts: None,
             is_long: Vec::new(),
+            unweighted: None,
             columns: Vec::new(),
             gaps: Vec::new(),
             scaling: None,
@@ -163,11 +172,13 @@ impl Input {
         rows: SparseBatch<'static>,
         element_type: &str,
         is_long: Vec<bool>,
+        text_weights: Option<Vec<f32>>,
     ) -> Self {
         let rows = Rows::Sparse(rows);
         let mut description = Description {
             format: found.format,
             element_type: element_type.to_owned(),
+            text_weights,
             source: found.column.take().map(|column| format!("column `{column}`")),
             id_column: found.id_column.take(),
             warnings: std::mem::take(&mut found.warnings),

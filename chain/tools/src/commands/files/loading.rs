@@ -10,8 +10,8 @@ use tensor_datasets::files::{
 };
 use tensor_datasets::tasks::RowMetric;
 use tensor_datasets::{
-    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, TextTable, shingles_to_compare,
-    text_warnings,
+    ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, TextTable, default_weights,
+    shingles_to_compare, text_warnings,
 };
 use tensor_kernels::Control;
 
@@ -58,8 +58,8 @@ pub(super) struct Loading<'a> {
     pub(super) terms: Terms,
     /// See [`TermOptions::whole_numbers`].
     pub(super) whole_numbers: bool,
-    /// Whether the first column of texts names a row. For topics, a long text should outweigh its title.
-    pub(super) matches_records: bool,
+    /// Whether a long column gets its [default weight](default_weights). For topics, a text should outweigh its title.
+    pub(super) weighs_columns: bool,
     pub(super) shingles: Option<NonZeroUsize>,
     /// Without `shingles`, whether the long texts of the one file are left to be compared by theirs. They get no terms.
     pub(super) shingles_long_texts: bool,
@@ -81,7 +81,7 @@ impl<'a> Loading<'a> {
             block,
             terms: Terms::Trigrams,
             whole_numbers: true,
-            matches_records: true,
+            weighs_columns: true,
             shingles: None,
             shingles_long_texts: false,
             escapes_texts: true,
@@ -287,6 +287,8 @@ impl<'a> Loading<'a> {
         }
 
         let is_long = self.long_rows(&files[0].1)?;
+        let mut weights = None;
+        let mut unweighted = None;
         let (rows, names, element_type) = if let Some(words) = self.shingles {
             let mut options = ShingleOptions::new(words);
             options.fold_accents = self.args.fold_accents;
@@ -298,15 +300,16 @@ impl<'a> Loading<'a> {
             if self.whole_numbers && terms != Terms::Items {
                 warn_of_number_punctuation(config, &mut files);
             }
-            let options = self.term_options(config, terms)?;
-            if self.matches_records
-                && terms != Terms::Items
-                && self.args.text_weights.is_empty()
-                && is_long.is_empty()
-            {
-                files.iter_mut().for_each(|(_, found)| warn_of_long_column(found, &options));
+            let mut options = self.term_options(config, terms)?;
+            if !self.args.text_weights.is_empty() {
+                options.weights.clone_from(&self.args.text_weights);
+            } else if self.weighs_columns {
+                weights = self.default_weights(&files, &options)?;
+                options.weights = weights.clone().unwrap_or(options.weights);
+            } else {
+                unweighted = Some(options.clone());
             }
-            let found = self.weigh_terms(&files, &is_long, options)?;
+            let found = self.weigh_terms(&files, &is_long, &options)?;
             let element_type = match terms {
                 Terms::Items => "sets",
                 Terms::Words => "TF-IDF of words",
@@ -320,9 +323,10 @@ impl<'a> Loading<'a> {
             if self.escapes_texts {
                 found.escape_nested();
             }
-            Input::from_texts(config, path, found, rows, element_type, is_long.clone())
+            Input::from_texts(config, path, found, rows, element_type, is_long.clone(), weights.clone())
         };
         let mut inputs: Vec<Input> = files.into_iter().zip(rows).map(input).collect();
+        inputs[0].unweighted = unweighted;
         inputs[0].columns = names.into_iter().map(String::from).collect();
         Ok((inputs.remove(0), inputs.pop()))
     }
@@ -343,7 +347,8 @@ impl<'a> Loading<'a> {
 
     /// For each row, whether it is left to its shingles. Empty if none is.
     fn long_rows(&self, found: &Texts) -> Result<Vec<bool>, Failure> {
-        if !self.shingles_long_texts || self.shingles.is_some() {
+        if !self.shingles_long_texts || self.shingles.is_some() || (self.weighs_columns && found.width() > 1)
+        {
             return Ok(Vec::new());
         }
         let cells = found.all_cells().map_err(|error| self.failure(&error))?;
@@ -351,38 +356,55 @@ impl<'a> Loading<'a> {
         Ok(if is_long.contains(&true) { is_long } else { Vec::new() })
     }
 
+    /// The weights of the columns of both files, unless all weigh 1.
+    fn default_weights(
+        &self,
+        files: &[(&Path, Texts)],
+        options: &TermOptions,
+    ) -> Result<Option<Vec<f32>>, Failure> {
+        let tables = || files.iter().map(|(_, found)| found);
+        let width = tables().map(Texts::width).max().unwrap_or(1);
+        let rows = tables().map(|found| found.texts.len()).sum();
+        let cells = |row: usize| match row.checked_sub(files[0].1.texts.len()) {
+            None => files[0].1.cells_of(row).collect(),
+            Some(row) => files[1].1.cells_of(row).collect(),
+        };
+        default_weights(width, rows, cells, options).map_err(|error| self.failure(&error))
+    }
+
     fn weigh_terms(
         &self,
         files: &[(&Path, Texts)],
         is_long: &[bool],
-        mut options: TermOptions,
+        options: &TermOptions,
     ) -> Result<TextRows, Failure> {
         if !is_long.is_empty() {
             let texts = files[0].1.texts.iter().zip(is_long);
             let short = Vec::from_iter(texts.map(|(text, &is_long)| if is_long { "" } else { &**text }));
-            return TextRows::with_options(&[&short], &options).map_err(|error| self.failure(&error));
+            return TextRows::with_options(&[&short], options).map_err(|error| self.failure(&error));
         }
-        if self.args.text_weights.is_empty() {
+        if options.weights.len() == 1 && self.args.text_weights.is_empty() {
             let lists: Vec<&[String]> = files.iter().map(|(_, found)| &*found.texts).collect();
-            return TextRows::with_options(&lists, &options).map_err(|error| self.failure(&error));
+            return TextRows::with_options(&lists, options).map_err(|error| self.failure(&error));
         }
-        options.weights.clone_from(&self.args.text_weights);
+        let width = options.weights.len();
         let mut cells = Vec::new();
         for (path, found) in files {
-            if found.width() != options.weights.len() {
-                let weights = counted(options.weights.len() as u64, "weight");
+            if found.width() != width && !self.args.text_weights.is_empty() {
+                let weights = counted(width as u64, "weight");
                 let columns = counted(found.width() as u64, "text column");
                 return Err(Failure::new(
                     Exit::Usage,
                     format!("--text-weights: got {weights} for {columns} of {}", path.display()),
                 ));
             }
-            if !fits_in_memory((3 * size_of::<&str>() * found.width() * found.texts.len()) as u64) {
+            if !fits_in_memory((3 * size_of::<&str>() * width * found.texts.len()) as u64) {
                 return Err(self.failure(&io::ErrorKind::OutOfMemory.into()));
             }
-            cells.push(Vec::from_iter(found.cells()));
+            let padded = |row| found.cells_of(row).chain(std::iter::repeat("")).take(width);
+            cells.push(Vec::from_iter((0..found.texts.len()).flat_map(padded)));
         }
-        TextRows::with_options(&Vec::from_iter(cells.iter().map(Vec::as_slice)), &options).map_err(|error| {
+        TextRows::with_options(&Vec::from_iter(cells.iter().map(Vec::as_slice)), options).map_err(|error| {
             match error.kind() {
                 io::ErrorKind::InvalidInput => Failure::new(Exit::Usage, format!("--text-weights: {error}")),
                 _ => self.failure(&error),
@@ -443,15 +465,6 @@ fn warn_of_number_punctuation(config: &Config, files: &mut [(&Path, Texts)]) {
         "--split-numbers",
         config.threads,
     ));
-}
-
-/// Adds a warning if a column outweighs the first.
-fn warn_of_long_column(found: &mut Texts, options: &TermOptions) {
-    let cells = |row| found.cells_of(row).collect();
-    let flag = |weights: &str| format!("--text-weights {weights}");
-    let warning =
-        text_warnings::of_long_column(found.column_names(), found.texts.len(), cells, options, flag);
-    found.warnings.extend(warning);
 }
 
 /// Refuses a second file whose vectors are not as long as those of the first.

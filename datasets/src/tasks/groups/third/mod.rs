@@ -62,7 +62,10 @@ pub(super) fn groups<F: Frontend>(
         for block in &mut blocks {
             block.first.retain(|&row| components.is_loose(row));
         }
-        join.again(&kernels.part(JOINING_SHARE), &blocks, &mut outcome)?
+        let mut stored = Vec::new();
+        let second = join.run(&kernels.part(JOINING_SHARE), &blocks, |pair| store(&mut stored, pair))?;
+        outcome = outcome.followed_by(second);
+        stored
     };
     loose.retain(|pair| components.is_loose(pair.left));
 
@@ -100,21 +103,6 @@ impl<F: Frontend> Join<'_, F> {
         pairs(kernels, self.frontend, tables, self.options, &mut |found| {
             found.iter().try_for_each(|&pair| visit(pair)).map_err(|error| self.frontend.too_large(error))
         })
-    }
-
-    /// All pairs within the blocks. The `outcome` of the first join gets the time of this one.
-    fn again(
-        &self,
-        kernels: &Kernels,
-        blocks: &[Block],
-        outcome: &mut Outcome,
-    ) -> Result<Vec<ScoredPair>, F::Error> {
-        let mut stored = Vec::new();
-        let second = self.run(kernels, blocks, |pair| store(&mut stored, pair))?;
-        if let (Some(first), Some(second)) = (&mut outcome.info, second.info) {
-            first.elapsed += second.elapsed;
-        }
-        Ok(stored)
     }
 }
 

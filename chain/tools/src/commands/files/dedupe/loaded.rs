@@ -217,6 +217,7 @@ fn compare(
                 table: TextTable::new(&cells, texts.width()),
                 is_long: &is_long,
                 terms: input.view(),
+                unweighted: input.unweighted.as_ref(),
                 whole_numbers: !args.sets.split_numbers,
                 shingles,
                 shingle_metric: shingle_metric.into(),

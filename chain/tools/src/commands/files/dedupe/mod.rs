@@ -88,6 +88,7 @@ impl Job<'_> {
             more_paths: &args.files[1..],
             shingles_long_texts,
             escapes_texts: false,
+            weighs_columns: false,
             ..loading.with_sets(&args.sets, self.criteria.metric)
         }
     }

@@ -104,7 +104,7 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let (input, _) = Loading {
         terms: Terms::Words,
         whole_numbers: false,
-        matches_records: false,
+        weighs_columns: false,
         narrowing: centroids::narrowing(metric.into()),
         ..Loading::new(&args.input, &args.file, &[])
     }

@@ -4,11 +4,14 @@ use std::fmt;
 
 use clap::ValueEnum;
 use serde::Serialize;
+use tensor_datasets::files::Texts;
 use tensor_datasets::files::write::{Column, ColumnType};
-use tensor_datasets::tasks::{self, Block, Duplicates, Linkage};
+use tensor_datasets::tasks::{self, Block, Duplicates, Linkage, LongTexts};
+use tensor_datasets::{DEFAULT_SHINGLE_WORDS, ShingleOptions, TextTable};
+use tensor_kernels::Control;
 
 use super::Job;
-use crate::commands::files::comparison::{Comparison, Summary};
+use crate::commands::files::comparison::{Comparison, MetricArg, Summary};
 use crate::commands::files::dedupe::write_report;
 use crate::commands::files::destination::Destination;
 use crate::commands::files::input::Input;
@@ -29,14 +32,38 @@ pub(super) enum LinkageArg {
     Average,
 }
 
+/// Takes the shingles of the long texts, if there are any, and then spells the texts for the result.
+pub(super) fn prepare_texts(job: &Job<'_>, input: &mut Input) -> Result<Option<LongTexts>, Failure> {
+    let mut options = ShingleOptions::new(DEFAULT_SHINGLE_WORDS);
+    options.fold_accents = job.args.input.fold_accents;
+    options.threads = job.config.threads;
+
+    let shingle = |texts: &Texts| {
+        let cells = texts.all_cells()?;
+        let table = TextTable::new(&cells, texts.width());
+        LongTexts::new(table, &input.is_long, &options, shingle_metric(job).into(), &Control::new())
+    };
+    let texts = input.texts.as_ref().filter(|_| !input.is_long.is_empty());
+    let long_texts = texts.map(shingle).transpose().map_err(input.too_large())?;
+    input.texts.iter_mut().for_each(Texts::escape_nested);
+    Ok(long_texts)
+}
+
+fn shingle_metric(job: &Job<'_>) -> MetricArg {
+    job.args.metric.unwrap_or(MetricArg::Jaccard)
+}
+
 pub(super) fn run(
     job: &Job<'_>,
-    comparison: Comparison<'_>,
     input: &Input,
+    long_texts: Option<&LongTexts>,
     blocks: &[Block],
     [out, report]: [Option<Destination>; 2],
 ) -> Result<(), Failure> {
-    let &Job { config, args, criteria, .. } = job;
+    let &Job { config, args, mut criteria, .. } = job;
+    if input.has_shingles() {
+        criteria.metric = shingle_metric(job);
+    }
     let side = Side { column: 0, names: ["id", "text"], input };
     let mut results = Results::new(config, out, &COLUMNS, &[side], &args.keep)?;
     let options = criteria.pair_options(args.threshold);
@@ -46,8 +73,17 @@ pub(super) fn run(
         Some(LinkageArg::Average) => Linkage::Average,
     };
 
-    let found = tasks::groups(&comparison.kernels, &comparison, input.view(), blocks, &options, linkage)?;
-    let search = comparison.conclude(&found.outcome);
+    let comparison = Comparison::new(config, &job.kernels, "joining", criteria, input, None);
+    let kernels = &comparison.kernels;
+    let found = match long_texts {
+        Some(long_texts) => {
+            long_texts.groups(kernels, &comparison, input.view(), blocks, &options, linkage)?
+        }
+        None => tasks::groups(kernels, &comparison, input.view(), blocks, &options, linkage)?,
+    };
+    let mut search = comparison.conclude(&found.outcome);
+    search.long_text_metric =
+        long_texts.map(|_| shingle_metric(job)).filter(|&metric| metric != criteria.metric);
     let found = found.duplicates;
 
     if let Some(report) = report {

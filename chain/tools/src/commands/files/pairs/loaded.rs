@@ -22,7 +22,8 @@ const NUMBERING_SHARE: f64 = 0.3;
 pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<(), Failure> {
     let &Job { config, args, criteria, .. } = job;
     let Outputs { out, report, unmatched, shards } = outputs;
-    let (left, right) = job.loading().load(config)?;
+    let (mut left, right) = job.loading().load(config)?;
+    let long_texts = if args.groups { groups::prepare_texts(job, &mut left)? } else { None };
     let left = &left;
     let right = right.as_ref();
     let inputs: Vec<_> = std::iter::once(left).chain(right).collect();
@@ -33,9 +34,8 @@ pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> R
     }
 
     let searched = right.unwrap_or(left);
-    let start = || Comparison::new(config, &job.kernels, "joining", criteria, searched, right.map(|_| left));
     if args.groups {
-        return groups::run(job, start(), left, &blocks, [out, report]);
+        return groups::run(job, left, long_texts.as_ref(), &blocks, [out, report]);
     }
 
     let sides =
@@ -54,7 +54,8 @@ pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> R
     let too_many =
         |_| left.failure("--one-to-one: the pairs do not fit in memory; choose a stricter threshold");
 
-    let comparison = start();
+    let comparison =
+        Comparison::new(config, &job.kernels, "joining", criteria, searched, right.map(|_| left));
     let options = criteria.pair_options(args.threshold);
     let tables = Tables { first: left.view(), second: right.map(Input::view), blocks: Some(&blocks) };
     let mut links = args.one_to_one.then(Links::default);

@@ -86,7 +86,14 @@ impl Job<'_> {
         let args = self.args;
         let loading = Loading::new(&args.input, &args.file, &args.block.block);
         let second = args.other.as_deref().map(|path| (path, &args.differences));
-        Loading { second, ..loading.with_sets(&args.sets, self.criteria.metric) }
+        let shingles_long_texts =
+            args.groups && args.input.leaves_score_open() && self.criteria.metric.suits_either_score();
+        Loading {
+            second,
+            shingles_long_texts,
+            escapes_texts: !args.groups,
+            ..loading.with_sets(&args.sets, self.criteria.metric)
+        }
     }
 
     /// The first file as shards.

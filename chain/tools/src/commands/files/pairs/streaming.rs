@@ -155,7 +155,7 @@ impl<'a> Plan<'a> {
             .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", self.other.display())))?;
 
         others.escape_nested();
-        let input = Input::from_texts(job.config, self.other, others, rows, SHINGLES, Vec::new());
+        let input = Input::from_texts(job.config, self.other, others, rows, SHINGLES, Vec::new(), None);
         input.add_warnings(job.config, input.text_gaps.warnings());
         if self.score == SetScore::Jaccard {
             input.warn_of_zero_rows(job.config);
