@@ -57,6 +57,22 @@ def test_parquet_gets_the_types_that_pyarrow_would_write(tmp_path, source):
     assert_same_columns(pq.read_table(tmp_path / "c.parquet"), expected.take([0, 1, 2, 4, 5, 6, 8, 9, 10, 11]))
 
 
+@pytest.mark.parametrize("source", ["parquet", "arrow"])
+@pytest.mark.parametrize(("rows", "count"), [(4, 1), (9, 5), (33_000, 300)])
+def test_ordered_categories_keep_their_order(tmp_path, source, rows, count):
+    codes = np.random.default_rng(0).integers(-1, count, rows)
+    sizes = pd.Categorical.from_codes(codes, [f"size {at}" for at in range(count)], ordered=True)
+    frame = pd.DataFrame({"x": np.r_[0.0, np.arange(rows - 1)], "size": sizes})
+    getattr(frame, "to_parquet" if source == "parquet" else "to_feather")(tmp_path / f"in.{source}")
+
+    run(tmp_path, f"kmeans in.{source} --columns x -k 1 --keep size --out a.parquet")
+    pd.testing.assert_series_equal(pd.read_parquet(tmp_path / "a.parquet")["size"], frame["size"])
+    run(tmp_path, f"dedupe in.{source} --columns x --metric l2 --threshold 0 --out b.parquet")
+    kept = frame.drop(1).reset_index(drop=True)
+    pd.testing.assert_frame_equal(pd.read_parquet(tmp_path / "b.parquet"), kept)
+    assert duckdb.sql(f"select count(size) from '{tmp_path}/b.parquet'").fetchall() == [(kept["size"].count(),)]
+
+
 def test_kept_columns_have_their_parquet_annotations(tmp_path):
     columns = "uuid() as key, '[1]'::json as doc, interval 14 month as wait, 1.5::decimal(30, 2) as price"
     duckdb.sql(f"copy (select range::float as x, {columns} from range(3)) to '{tmp_path}/in.parquet'")

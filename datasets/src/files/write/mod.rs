@@ -23,6 +23,8 @@ mod matrix;
 #[cfg(feature = "parquet")]
 mod parquet_arrays;
 #[cfg(feature = "parquet")]
+mod parquet_categories;
+#[cfg(feature = "parquet")]
 mod parquet_fields;
 #[cfg(feature = "parquet")]
 mod parquet_table;
@@ -39,6 +41,8 @@ pub use matrix::{write_int8, write_matrix, write_wide_matrix};
 pub(super) use parquet_arrays::{
     ArrayColumn, ArrayTable, ArrayType, array_bytes, float_bytes_in_list, rebuilt_type,
 };
+#[cfg(feature = "parquet")]
+pub(super) use parquet_categories::Categories;
 #[cfg(feature = "parquet")]
 pub(super) use parquet_table::io_error as parquet_io_error;
 pub use record::{Cell, Column, ColumnType, Record};

@@ -14,10 +14,11 @@ use ::parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use ::parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
-use arrow_cast::{CastOptions, cast_with_options};
-use arrow_schema::{ArrowError, Field, FieldRef, Schema};
+use arrow_cast::{CastOptions, cast, cast_with_options};
+use arrow_schema::{ArrowError, DataType, Field, FieldRef, Schema};
 use arrow_select::interleave::interleave;
 
+use super::parquet_categories::Categories;
 use super::parquet_table::{ROW_GROUP_BYTES, io_error};
 
 /// An array is encoded in slices of about this size, whose levels stay in the cache.
@@ -30,6 +31,8 @@ pub(crate) struct ArrayType {
     /// It may have what the arrays lack, such as a dictionary, a time zone or a fixed length.
     pub(crate) declared: FieldRef,
     pub(crate) stored: TypePtr,
+    /// The order of the texts, if they are ordered categories.
+    pub(crate) categories: Option<Vec<Vec<u8>>>,
 }
 
 impl ArrayType {
@@ -37,14 +40,19 @@ impl ArrayType {
         let field = Arc::new(field);
         let schema =
             ArrowSchemaConverter::new().with_coerce_types(true).convert(&Schema::new([field.clone()]))?;
-        Ok(Self { declared: field.clone(), field, stored: schema.root_schema().get_fields()[0].clone() })
+        Ok(Self {
+            declared: field.clone(),
+            field,
+            stored: schema.root_schema().get_fields()[0].clone(),
+            categories: None,
+        })
     }
 
     pub(super) fn renamed(&self, name: &str) -> Result<Self> {
         let rename = |field: &Field| Arc::new(field.clone().with_name(name));
         let fields = if self.stored.is_group() { self.stored.get_fields() } else { &[] };
         let stored = rebuilt_type(&self.stored, name, self.stored.get_basic_info().repetition(), fields)?;
-        Ok(Self { field: rename(&self.field), declared: rename(&self.declared), stored })
+        Ok(Self { field: rename(&self.field), declared: rename(&self.declared), stored, ..self.clone() })
     }
 
     /// Gives an array this type, or fails if a value does not fit.
@@ -63,9 +71,21 @@ impl ArrayType {
         codec: Compression,
         group: &mut SerializedRowGroupWriter<'_, File>,
     ) -> Result<()> {
-        // The library makes the writers of all columns of a file at once, so it is shown a file with only this one.
         let root = root_type(vec![self.stored.clone()])?;
-        let properties = Arc::new(properties(&SchemaDescriptor::new(root.clone()), codec));
+        let columns = SchemaDescriptor::new(root.clone());
+        if let Some(order) = &self.categories {
+            let mut categories = Categories::new(order);
+            for array in arrays {
+                cast(array, &DataType::BinaryView)?
+                    .as_binary_view()
+                    .iter()
+                    .for_each(|value| categories.push(value));
+            }
+            return categories.write(columns.column(0), group);
+        }
+
+        // The library makes the writers of all columns of a file at once, so it is shown a file with only this one.
+        let properties = Arc::new(properties(&columns, codec));
         let file = SerializedFileWriter::new(io::sink(), root, properties)?;
         let schema = Arc::new(Schema::new([self.field.clone()]));
         let mut writers = ArrowRowGroupWriterFactory::try_new(&file, schema)?.create_column_writers(0)?;

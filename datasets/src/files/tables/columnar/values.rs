@@ -1,5 +1,6 @@
 //! The values of Arrow arrays as numbers and as cells.
 
+use std::fmt::{self, Write};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use arrow_array::{Array, ArrayRef, downcast_run_array};
 use arrow_schema::{DataType, FieldRef, IntervalUnit, TimeUnit};
 use serde_json::value::RawValue;
 
-use crate::files::cells::field::{Field, Scalar, hex};
+use crate::files::cells::field::{Field, Scalar, Type, hex};
 use crate::files::cells::marks::Mark;
 use crate::files::rows::rounding::Number;
 
@@ -178,9 +179,11 @@ impl<'a> Value<'a> {
                 Field::of_object(members.collect::<Option<_>>()?)
             }
             other if let Some((field, items)) = item_field(other).zip(self.items()) => {
-                let items = (0..items.len()).map(|at| inner(Value::find(&*items, at, field, path)));
-                Field::of_list(items.collect::<Option<_>>()?)
-                    .marked_if(matches!(other, DataType::Map(..)) && path.is_empty(), Mark::Map)
+                let list = list_of_floats(field, &items).or_else(|| {
+                    let items = (0..items.len()).map(|at| inner(Value::find(&*items, at, field, path)));
+                    Some(Field::of_list(items.collect::<Option<_>>()?))
+                });
+                list?.marked_if(matches!(other, DataType::Map(..)) && path.is_empty(), Mark::Map)
             }
             _ if let Some(bytes) = self.binary() => return Some(self.cell_of_bytes(bytes)),
             _ if let Some((digits, scale)) = self.decimal() => Field::of_decimal(&digits, scale.into()),
@@ -221,6 +224,26 @@ impl<'a> Value<'a> {
             }
             _ => Field::of_bytes(bytes),
         }
+    }
+}
+
+/// The cell of an embedding, without one for each component. `None` for any other list.
+fn list_of_floats(field: &FieldRef, items: &ArrayRef) -> Option<Field> {
+    fn of_values<T: Copy + fmt::Debug + Into<f64>>(values: &[T], scalar: Scalar) -> Option<Field> {
+        let mut text = String::new();
+        for &value in values {
+            let separator = if text.is_empty() { '[' } else { ',' };
+            write!(text, "{separator}{value:?}").ok().filter(|()| value.into().is_finite())?;
+        }
+        let kind = Type { scalar, is_list: true };
+        Some(Field { kind, ..Field::new(scalar, text + "]") }.marked(Mark::Nested))
+    }
+
+    match items.data_type() {
+        _ if items.is_empty() || items.null_count() > 0 || field.extension_type_name().is_some() => None,
+        DataType::Float32 => of_values(items.as_primitive::<Float32Type>().values(), Scalar::Single),
+        DataType::Float64 => of_values(items.as_primitive::<Float64Type>().values(), Scalar::Double),
+        _ => None,
     }
 }
 

@@ -10,13 +10,13 @@ use ::parquet::file::metadata::{ColumnChunkMetaData, KeyValue, ParquetMetaData};
 use ::parquet::file::properties::{EnabledStatistics, WriterProperties};
 use ::parquet::file::reader::{FileReader, RowGroupReader};
 use ::parquet::file::writer::SerializedFileWriter;
-use ::parquet::schema::types::{SchemaDescriptor, Type};
+use ::parquet::schema::types::{ColumnDescPtr, SchemaDescriptor, Type};
 use arrow_array::ArrayRef;
 use arrow_schema::{Metadata, Schema};
 
 use super::common_schema::{ColumnSource, Node};
 use super::copy_column::copy_column;
-use super::{check_size, open};
+use super::{categories, check_size, open};
 use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
 use crate::files::tables::added_columns::AddedColumn;
@@ -54,7 +54,7 @@ pub(crate) fn copy(
                 continue;
             }
 
-            let columns = layout.schema.sources_in(&Node::of_file(part.metadata()))?;
+            let columns = layout.columns_of(part.metadata(), &schema)?;
             let mut first_row = 0;
             for group in 0..part.num_row_groups() {
                 let group = part.get_row_group(group)?;
@@ -78,13 +78,17 @@ pub(crate) fn copy(
 
 fn copy_group<'a>(
     group: &dyn RowGroupReader,
-    columns: &[ColumnSource],
+    columns: &[CopiedColumn],
     kept: &[bool],
     added: impl Iterator<Item = (&'a ArrayType, ArrayRef)>,
     writer: &mut SerializedFileWriter<File>,
 ) -> Result<(), ParquetError> {
     let mut out = writer.next_row_group()?;
-    for source in columns {
+    for CopiedColumn { source, ordered_categories } in columns {
+        if let Some(written) = ordered_categories {
+            categories::copy(group, source.column, kept, Arc::clone(written), &mut out)?;
+            continue;
+        }
         let Some(mut to) = out.next_column()? else { break };
         copy_column(group, source, kept, &mut to)?;
         to.close()?;
@@ -137,6 +141,13 @@ fn has_rows(file: &ParquetMetaData) -> bool {
     file.row_groups().iter().any(|group| group.num_rows() != 0)
 }
 
+/// A stored column of the copy, in one part.
+struct CopiedColumn {
+    source: ColumnSource,
+    /// How it is written, if it holds those.
+    ordered_categories: Option<ColumnDescPtr>,
+}
+
 /// What the copy looks like.
 struct Layout {
     schema: Node,
@@ -158,6 +169,32 @@ impl Layout {
             }
         }
         Ok(layout)
+    }
+
+    fn columns_of(
+        &self,
+        part: &ParquetMetaData,
+        schema: &SchemaDescriptor,
+    ) -> Result<Vec<CopiedColumn>, Fault> {
+        let stored = part.file_metadata().schema_descr();
+        let declared = parquet_to_arrow_schema(stored, part.file_metadata().key_value_metadata()).ok();
+        let column = |(source, written): (ColumnSource, &ColumnDescPtr)| {
+            let field =
+                declared.as_ref().map(|declared| declared.field(stored.get_column_root_idx(source.column)));
+            let are_ordered =
+                field.is_some_and(|field| categories::are_ordered(&stored.column(source.column), field));
+            CopiedColumn {
+                ordered_categories: (are_ordered && !source.is_retyped).then(|| Arc::clone(written)),
+                source,
+            }
+        };
+        Ok(self
+            .schema
+            .sources_in(&Node::of_file(part))?
+            .into_iter()
+            .zip(schema.columns())
+            .map(column)
+            .collect())
     }
 
     fn metadata(&self, schema: &SchemaDescriptor, sources: &[&Source]) -> Result<Vec<KeyValue>, Fault> {

@@ -4,6 +4,7 @@
 //! file declares, and some damaged files make it panic; a panic becomes an error.
 
 mod batches;
+mod categories;
 mod common_schema;
 mod copy;
 mod copy_column;

@@ -7,15 +7,15 @@ use ::parquet::basic::{ConvertedType, LogicalType};
 use ::parquet::errors::ParquetError;
 use ::parquet::file::reader::FileReader;
 use ::parquet::schema::types::{Type, TypePtr};
+use arrow_array::ArrayRef;
+use arrow_array::cast::AsArray;
 use arrow_schema::{DataType, Field, FieldRef, IntervalUnit, Schema, TimeUnit};
 
-use super::{open, schema};
+use super::{categories, open, schema};
 use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
-use crate::files::tables::columnar::{Leaf, Split, extension};
+use crate::files::tables::columnar::{Columnar, Leaf, Split, extension};
 use crate::files::write::{ArrayType, rebuilt_type};
-
-const JSON_EXTENSION: &str = "arrow.json";
 
 /// A top-level column of one part, or of several.
 #[derive(Debug, Clone)]
@@ -26,13 +26,19 @@ pub(crate) struct PartColumn {
     declared: FieldRef,
     /// Its Parquet type, if all parts have the same.
     stored: Option<TypePtr>,
+    /// The order of its texts in the first part, if they are ordered categories.
+    categories: Option<Vec<Vec<u8>>>,
 }
 
 impl PartColumn {
-    pub(crate) fn of_arrow(schema: &Schema) -> Vec<Self> {
-        let column =
-            |field: &FieldRef| Self { decoded: field.clone(), declared: field.clone(), stored: None };
-        schema.fields().iter().map(column).collect()
+    pub(crate) fn of_arrow(mut file: impl Columnar) -> Vec<Self> {
+        let schema = file.schema();
+        let column = |(root, field): (usize, &FieldRef)| {
+            let head = (field.dict_is_ordered() == Some(true)).then(|| file.head(root)).flatten();
+            let categories = head.as_ref().and_then(texts_in_dictionary);
+            Self { decoded: field.clone(), declared: field.clone(), stored: None, categories }
+        };
+        schema.fields().iter().enumerate().map(column).collect()
     }
 
     pub(crate) fn of_parquet(source: &Source) -> Result<Vec<Self>, Fault> {
@@ -48,8 +54,19 @@ impl PartColumn {
                 decoded: decoded.clone(),
                 declared: declared.clone(),
                 stored: Some(stored.clone()),
+                categories: None,
             });
-            Ok(columns.collect())
+            let mut columns: Vec<Self> = columns.collect();
+
+            let first_group = reader.metadata().row_groups().iter().position(|group| group.num_rows() != 0);
+            for (at, stored) in file.schema_descr().columns().iter().enumerate() {
+                let column = &mut columns[file.schema_descr().get_column_root_idx(at)];
+                if let Some(group) = first_group.filter(|_| categories::are_ordered(stored, &column.declared))
+                {
+                    column.categories = Some(categories::dictionary(&*reader.get_row_group(group)?, at)?);
+                }
+            }
+            Ok(columns)
         })
     }
 
@@ -59,6 +76,7 @@ impl PartColumn {
             decoded: common_field(&self.decoded, &other.decoded, false)?,
             declared: common_field(&self.declared, &other.declared, true)?,
             stored: self.stored.clone().filter(|_| self.stored == other.stored),
+            categories: self.categories.clone().or_else(|| other.categories.clone()),
         })
     }
 
@@ -89,8 +107,21 @@ impl PartColumn {
                 })
             }
         };
-        Some(ArrayType { declared: self.declared.clone(), stored: stored.ok()?, ..plain })
+        Some(ArrayType {
+            declared: self.declared.clone(),
+            stored: stored.ok()?,
+            categories: self.categories.clone(),
+            ..plain
+        })
     }
+}
+
+fn texts_in_dictionary(array: &ArrayRef) -> Option<Vec<Vec<u8>>> {
+    let values = array.as_any_dictionary_opt()?.values();
+    let is_text = values.data_type().is_string()
+        || matches!(values.data_type(), DataType::Binary | DataType::LargeBinary);
+    let texts = arrow_cast::cast(values, &DataType::BinaryView).ok().filter(|_| is_text)?;
+    Some(texts.as_binary_view().iter().flatten().map(<[u8]>::to_vec).collect())
 }
 
 fn layout(leaf: &Type) -> Option<(::parquet::basic::Type, i32)> {
@@ -125,7 +156,7 @@ fn annotated(leaf: &TypePtr, extension: Option<&str>) -> Result<TypePtr, Parquet
     let annotated = match extension {
         Some(extension::TEXT) => plain.with_logical_type(Some(LogicalType::String)),
         Some(extension::UUID) => plain.with_logical_type(Some(LogicalType::Uuid)),
-        Some(JSON_EXTENSION) => plain.with_logical_type(Some(LogicalType::Json)),
+        Some(extension::JSON) => plain.with_logical_type(Some(LogicalType::Json)),
         Some(extension::INTERVAL) => plain.with_converted_type(ConvertedType::INTERVAL),
         _ => return Ok(leaf.clone()),
     };

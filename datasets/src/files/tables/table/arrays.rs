@@ -9,7 +9,7 @@ use arrow_select::filter::filter;
 
 use super::Part;
 use super::whole::WholeTable;
-use crate::files::error::Fault;
+use crate::files::error::{Fault, without_panic};
 use crate::files::memory::Meter;
 use crate::files::tables::added_columns::AddedColumn;
 use crate::files::tables::arrow_file::ArrowFile;
@@ -26,7 +26,9 @@ impl Part {
     fn columns(&self) -> Result<Option<Vec<PartColumn>>, Fault> {
         Ok(match self.encoding {
             Encoding::Parquet => Some(PartColumn::of_parquet(&self.source)?),
-            Encoding::Arrow => Some(PartColumn::of_arrow(&ArrowFile::open(&self.source)?.schema())),
+            Encoding::Arrow => {
+                Some(without_panic(|| Ok(PartColumn::of_arrow(ArrowFile::open(&self.source)?)))?)
+            }
             _ => None,
         })
     }

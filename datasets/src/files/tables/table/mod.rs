@@ -205,6 +205,7 @@ impl Table {
         let own = match self.parts[0].encoding {
             Encoding::Lines => Some(FileFormat::Lines),
             Encoding::Arrow => Some(FileFormat::Arrow),
+            Encoding::Npy => Some(FileFormat::Npy),
             _ => None,
         };
         FileFormat::TABLES.iter().copied().chain(own).collect()
