@@ -3,7 +3,6 @@
 //! Standard input is copied to a temporary file. So are a workbook, as CSV, and JSON, as JSON Lines: the rules for
 //! headers and columns then exist once.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -228,34 +227,6 @@ impl Source {
             ..Self::named(&self.path)
         }
     }
-}
-
-/// The keys in the first rows of JSON or JSON Lines.
-pub(crate) struct JsonKeys {
-    names: BTreeSet<String>,
-    has_several_lines: bool,
-}
-
-impl JsonKeys {
-    /// Whether these are rows of the same table. Some keys may be rare, but one object with few of them is metadata.
-    pub(crate) fn fit(&self, table: &Self) -> bool {
-        let shared = self.names.intersection(&table.names).count();
-        let all = self.names.union(&table.names).count();
-        shared == all || (self.has_several_lines && 2 * shared >= all)
-    }
-}
-
-/// `None` for a file without such rows.
-pub(crate) fn json_keys(path: &Path, dialect: &Dialect) -> Option<JsonKeys> {
-    let mut source = Source::unconverted(path, dialect).ok()?;
-    if text::begins_as_json_lines(&source) {
-        "jsonl".clone_into(&mut source.extension);
-    }
-    let source = source.convert(dialect, &mut Spool::default(), &mut Vec::new()).ok()?;
-
-    let names = text::first_keys(&source);
-    let has_several_lines = text::begins_as_json_lines(&source);
-    (!names.is_empty()).then_some(JsonKeys { names, has_several_lines })
 }
 
 fn delimiter(name: &str) -> Result<u8, Fault> {

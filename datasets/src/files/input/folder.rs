@@ -4,13 +4,11 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::extension::{format_extension, unread_compression, without_extensions};
+use super::extension::{format_extension, unread_compression};
 use super::left_out;
 use super::managed::{self, DATASET_INFO, DATASET_STATE, Manifest, SPARK_LOG};
-use super::parts::Listing;
 use super::signature::is_parquet;
 use crate::files::error::Fault;
-use crate::files::source::{Dialect, json_keys};
 
 /// Deeper folders are refused, which also stops a loop of links.
 const MAX_DEPTH: usize = 16;
@@ -56,8 +54,20 @@ struct Entry {
     kind: Option<Kind>,
 }
 
-/// The parts, in no particular order.
-pub(super) fn list(folder: &Path, dialect: &Dialect) -> Result<Listing, Fault> {
+/// The files of a table that is split.
+#[derive(Default)]
+pub(crate) struct Listing {
+    pub(crate) parts: Vec<PathBuf>,
+    /// The warnings that name the other files.
+    pub(crate) left_out: Vec<String>,
+}
+
+/// The parts, in no particular order. Shards of JSON Lines are often named `.json`, and so is their metadata:
+/// `json_shards` gets such files and the parts, and returns those that are parts too.
+pub(crate) fn list(
+    folder: &Path,
+    json_shards: impl FnOnce(&[PathBuf], &[PathBuf]) -> Vec<PathBuf>,
+) -> Result<Listing, Fault> {
     managed::check_parents(folder)?;
     let mut walk = Walk { root: folder, files: Vec::new(), notes: Vec::new() };
     walk.enter(folder, 0)?;
@@ -68,8 +78,13 @@ pub(super) fn list(folder: &Path, dialect: &Dialect) -> Result<Listing, Fault> {
 
     let (parts, mut others): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| file.kind == Some(first));
     let mut parts: Vec<PathBuf> = parts.into_iter().map(|file| file.path).collect();
-    if first == Kind::JsonLines {
-        add_json_shards(&mut parts, &mut others, dialect);
+    let is_json = |file: &&Entry| file.kind == Some(Kind::Json);
+    let json: Vec<PathBuf> = others.iter().filter(is_json).map(|file| file.path.clone()).collect();
+    if first == Kind::JsonLines && !json.is_empty() {
+        parts.sort_unstable();
+        let shards: HashSet<PathBuf> = json_shards(&json, &parts).into_iter().collect();
+        others.retain(|file| !shards.contains(&file.path));
+        parts.extend(shards);
     }
 
     let mut listing = Listing { parts, left_out: Vec::new() };
@@ -85,24 +100,6 @@ pub(super) fn list(folder: &Path, dialect: &Dialect) -> Result<Listing, Fault> {
     }
     listing.left_out.extend(notes);
     Ok(listing)
-}
-
-/// Shards of JSON Lines are often named `.json`, and so is their metadata. The keys tell them apart.
-fn add_json_shards(parts: &mut Vec<PathBuf>, others: &mut Vec<Entry>, dialect: &Dialect) {
-    if others.iter().all(|file| file.kind != Some(Kind::Json)) {
-        return;
-    }
-    parts.sort_unstable();
-    let Some(known) = parts.iter().find_map(|part| json_keys(part, dialect)) else { return };
-
-    // `a.json` beside `a.jsonl` has the same rows in another format.
-    let stems: HashSet<PathBuf> = parts.iter().map(|part| without_extensions(part)).collect();
-    let is_shard = |file: &mut Entry| {
-        file.kind == Some(Kind::Json)
-            && !stems.contains(&without_extensions(&file.path))
-            && json_keys(&file.path, dialect).is_some_and(|keys| keys.fit(&known))
-    };
-    parts.extend(others.extract_if(.., is_shard).map(|file| file.path));
 }
 
 /// Collects the files below a folder.
@@ -194,6 +191,6 @@ impl Walk<'_> {
 }
 
 /// Excel keeps `~$book.xlsx` beside a workbook that is open.
-pub(super) fn is_lock_file(path: &Path) -> bool {
+pub(crate) fn is_lock_file(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"~$"))
 }

@@ -7,7 +7,8 @@ use std::path::{Component, Path, PathBuf};
 use super::{Shard, Stamp};
 use crate::files::error::Fault;
 use crate::files::input::spool::Spool;
-use crate::files::input::{parts, signature};
+use crate::files::input::{folder, signature};
+use crate::files::parts;
 use crate::files::source::Source;
 use crate::files::tables::encoding::Encoding;
 use crate::files::tables::table::Part;
@@ -42,8 +43,8 @@ impl Listing {
         let mut warnings = Vec::new();
         let listed = parts::list(path, dialect, &mut warnings).map_err(refuse)?;
         let is_split = listed.is_some();
-        let parts::Listing { parts, left_out } =
-            listed.unwrap_or_else(|| parts::Listing { parts: vec![path.to_owned()], left_out: Vec::new() });
+        let folder::Listing { parts, left_out } =
+            listed.unwrap_or_else(|| folder::Listing { parts: vec![path.to_owned()], left_out: Vec::new() });
 
         let mut opener = Opener { given: path, dialect, is_split, spool: Spool::default() };
         let mut shards = Vec::new();

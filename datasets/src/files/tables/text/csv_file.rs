@@ -1,11 +1,10 @@
 //! `.csv`, `.tsv` and `.txt`: streams the records of a file into rows.
 
-use csv::StringRecord;
-
 use super::cell::{Notation, push_number, push_vector};
 use super::csv_layout::{Layout, Record, ends_in_vector, notation, score, word_count};
 use super::records::Records;
 use super::shape::{Shape, detect_quoting};
+use super::text_record::TextRecord;
 use super::{SAMPLE_BYTES, SAMPLE_ROWS, delimiter};
 use crate::files::columns::{Choice, choose};
 use crate::files::error::Fault;
@@ -55,7 +54,7 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
     shape.for_each_row(&source, &mut warnings, |record, line| {
         let pushed = record.map_or(Ok(()), |record| push_row(record, &shape, &choice, notation, &mut matrix));
         pushed.and_then(|()| matrix.end_row()).map_err(|fault| fault.at(format_args!("line {line}")))?;
-        let cell = |at: usize| record.and_then(|record| record.get(at)).unwrap_or_default();
+        let cell = |at: usize| record.map_or("", |record| record.cell(at));
         let in_sheet = |at: usize| source.sheet.as_ref().map(|sheet| sheet.cell(line - 1, at));
         if let Some(at) = choice.id {
             let id = cell(at).trim().to_owned();
@@ -82,7 +81,7 @@ fn read_table(mut source: Source, expected: Option<u8>, context: &mut Context<'_
 }
 
 fn push_row(
-    record: &StringRecord,
+    record: &TextRecord,
     shape: &Shape,
     choice: &Choice,
     notation: Notation,
@@ -98,7 +97,7 @@ fn push_row(
         )));
     }
     for &at in &choice.components {
-        let cell = record.get(at).unwrap_or_default();
+        let cell = record.cell(at);
         if choice.is_vector {
             push_vector(matrix, cell.trim())?;
         } else {
@@ -139,8 +138,8 @@ pub(super) fn sample(source: &Source, delimiter: u8, max_bytes: usize) -> Result
     // A header and a few rows are needed however wide they are.
     while sample.len() < SAMPLE_ROWS && (bytes < max_bytes || sample.len() < 4) && records.advance()? {
         let record = &records.record;
-        bytes += record.as_slice().len() + record.len();
-        memory::check(record.len() as u64 * 256 + record.as_slice().len() as u64 * 3)?;
+        bytes += record.joined().len() + record.len();
+        memory::check(record.len() as u64 * 256 + record.joined().len() as u64 * 3)?;
         sample.push(Record::new(records.line(), record.iter().map(|cell| cell.trim().to_owned()).collect()));
     }
     Ok(sample)

@@ -16,6 +16,7 @@ pub(crate) mod list_fields;
 mod long_strings;
 mod records;
 mod shape;
+mod text_record;
 mod texts;
 mod totals;
 

@@ -2,10 +2,11 @@
 
 use std::io::{self, BufRead, Read};
 
-use csv::{ReaderBuilder, StringRecord};
+use csv::{ByteRecord, ReaderBuilder};
 
 use super::cell::Notation;
 use super::decode::open_lines;
+use super::text_record::TextRecord;
 use super::{MAX_ROW_BYTES, NOT_UTF_8};
 use crate::files::error::Fault;
 use crate::files::source::Source;
@@ -14,13 +15,14 @@ use crate::memory::check_memory;
 /// The records of a file that are not blank.
 pub(super) struct Records {
     reader: csv::Reader<Lines>,
-    pub(super) record: StringRecord,
+    bytes: ByteRecord,
+    pub(super) record: TextRecord,
     /// The record before it. At the end of the file, this is the last one.
-    pub(super) previous: StringRecord,
+    pub(super) previous: TextRecord,
     /// The records are the rows of a sheet.
     is_sheet: bool,
     /// Set where runs of spaces separate cells, as `numpy.savetxt` writes them.
-    spare: Option<StringRecord>,
+    spare: Option<TextRecord>,
     /// The rows of empty cells just before the current record, and the line of the first.
     pub(super) empty_rows: (usize, u64),
     /// Some cell had a line break in it.
@@ -35,10 +37,11 @@ impl Records {
         builder.delimiter(delimiter).quoting(!source.no_quotes).has_headers(false).flexible(true);
         Ok(Self {
             reader: builder.from_reader(lines),
-            record: StringRecord::new(),
-            previous: StringRecord::new(),
+            bytes: ByteRecord::new(),
+            record: TextRecord::default(),
+            previous: TextRecord::default(),
             is_sheet: source.sheet.is_some(),
-            spare: (delimiter == b' ').then(StringRecord::new),
+            spare: (delimiter == b' ').then(TextRecord::default),
             empty_rows: (0, 0),
             has_long_cells: false,
         })
@@ -55,15 +58,16 @@ impl Records {
         loop {
             let start = self.line() + 1;
             self.reader.get_mut().row_bytes = 0;
-            let found = self.reader.read_record(&mut self.record).map_err(|error| match error.into_kind() {
-                csv::ErrorKind::Utf8 { .. } => {
-                    Fault::content(NOT_UTF_8).at(format_args!("line {}", self.line()))
-                }
-                csv::ErrorKind::Io(error) => Fault::from(error).at(format_args!("line {start}")),
-                other => Fault::content(format!("line {start}: {other:?}")),
-            });
-            if !found? {
+            let found =
+                self.reader.read_byte_record(&mut self.bytes).map_err(|error| match error.into_kind() {
+                    csv::ErrorKind::Io(error) => Fault::from(error),
+                    other => Fault::content(format!("{other:?}")),
+                });
+            if !found.map_err(|fault| fault.at(format_args!("line {start}")))? {
                 return Ok(false);
+            }
+            if self.record.fill(&self.bytes).is_none() {
+                return Err(Fault::content(NOT_UTF_8).at(format_args!("line {}", self.line())));
             }
             // Every line ends in a line break, so only an open quote makes a record run to the end.
             if self.reader.get_ref().ended {
@@ -72,27 +76,30 @@ impl Records {
                 )));
             }
             let line_end = char::from(self.reader.get_ref().line_end);
-            self.has_long_cells |= self.line() > start && self.record.as_slice().contains(line_end);
+            self.has_long_cells |= self.line() > start && self.record.joined().contains(line_end);
             if let Some(spare) = &mut self.spare {
                 spare.clear();
                 let cells = || self.record.iter().filter(|cell| !cell.is_empty());
                 // The `#` that `numpy.savetxt` puts before its header is not a cell. Before floats, it is a word.
                 let is_word = || {
                     cells().skip(1).all(|cell| Notation::PLAIN.parse(cell).is_some())
-                        && self.record.as_slice().contains('.')
+                        && self.record.joined().contains('.')
                 };
                 let mut cells = cells().peekable();
                 if cells.next_if(|cell| *cell == "#" && !is_word()).is_some() {
-                    spare.push_field(&["# ", cells.next().unwrap_or_default()].concat());
+                    spare.push(&["# ", cells.next().unwrap_or_default()].concat());
                 }
-                spare.extend(cells);
+                cells.for_each(|cell| spare.push(cell));
                 std::mem::swap(spare, &mut self.record);
             }
-            if !self.record.as_slice().trim_ascii().is_empty() {
+            if !self.record.joined().trim_ascii().is_empty() {
                 return Ok(true);
             }
             // Delimiters alone, or `""` in a table of one column, unlike a line of spaces.
-            if self.is_sheet || self.record.len() > 1 || self.record.get(0).is_some_and(str::is_empty) {
+            if self.is_sheet
+                || self.record.len() > 1
+                || (self.record.len() == 1 && self.record.cell(0).is_empty())
+            {
                 let (count, line) = self.empty_rows;
                 self.empty_rows = (count + 1, if count == 0 { self.line() } else { line });
             }
@@ -186,9 +193,9 @@ impl Read for Lines {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
-        // Each byte may end a cell, whose position takes eight bytes in a list that doubles.
+        // Each byte may end a cell, whose position takes eight bytes in a list that doubles, and four as text.
         if before >> 20 != self.row_bytes >> 20 {
-            check_memory(self.row_bytes as u64 * 18)?;
+            check_memory(self.row_bytes as u64 * 22)?;
         }
         Ok(len)
     }

@@ -1,9 +1,8 @@
 //! Locates the data rows of a CSV file. Vectors, texts and copies all use this, so their row numbers agree.
 
-use csv::StringRecord;
-
 use super::cell::Cell;
 use super::records::{Records, stray_quote};
+use super::text_record::TextRecord;
 use super::totals::Candidate;
 use crate::files::cells::field::{Field, Scalar};
 use crate::files::error::Fault;
@@ -50,7 +49,7 @@ impl Shape {
         &self,
         source: &Source,
         warnings: &mut Vec<String>,
-        mut take: impl FnMut(Option<&StringRecord>, u64) -> Result<(), Fault>,
+        mut take: impl FnMut(Option<&TextRecord>, u64) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let mut records = self.open_rows(source)?;
         let mut skipped = None;
@@ -116,9 +115,9 @@ impl Shape {
         Ok(records)
     }
 
-    fn is_comment(&self, record: &StringRecord) -> bool {
+    fn is_comment(&self, record: &TextRecord) -> bool {
         self.has_comments
-            && record[0].starts_with("# ")
+            && record.cell(0).starts_with("# ")
             && !record.iter().any(|cell| Cell::of(cell.trim()).is_numeric())
     }
 
@@ -126,7 +125,7 @@ impl Shape {
     fn is_total(
         &self,
         source: &Source,
-        last: &StringRecord,
+        last: &TextRecord,
         line: u64,
         warnings: &mut Vec<String>,
     ) -> Result<bool, Fault> {
@@ -154,7 +153,7 @@ impl Shape {
         let mut padded = Vec::new();
         for _ in 0..self.skip {
             records.advance()?;
-            for (name, cell) in self.names.iter().map(String::as_str).zip(&records.record) {
+            for (name, cell) in self.names.iter().map(String::as_str).zip(records.record.iter()) {
                 if cell.trim() == name && cell != name {
                     padded.push(name);
                 } else if cell.trim().strip_prefix("# ") == Some(name) {
@@ -175,7 +174,7 @@ impl Shape {
     }
 
     /// Whether a record has a cell beyond the last column.
-    pub(super) fn is_too_wide(&self, record: &StringRecord) -> bool {
+    pub(super) fn is_too_wide(&self, record: &TextRecord) -> bool {
         record.len() > self.names.len()
             && record.iter().skip(self.names.len()).any(|cell| !cell.trim_ascii().is_empty())
     }
@@ -204,7 +203,7 @@ impl Shape {
                 return visit(&mut fields);
             }
             for &at in wanted {
-                let cell = record.and_then(|record| record.get(at)).unwrap_or_default();
+                let cell = record.map_or("", |record| record.cell(at));
                 let is_text = !cell.is_empty() && (purpose != Purpose::Typed || self.may_have_thousands(cell));
                 fields.push(if is_text { Field::new(Scalar::Text, cell) } else { Field::of_csv(cell.to_owned()) });
             }

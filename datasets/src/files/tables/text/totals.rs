@@ -2,9 +2,8 @@
 //!
 //! A label alone proves nothing, since Total is also a company. The row must hold the sum of a column too.
 
-use csv::StringRecord;
-
 use super::cell::{Cell, Notation};
+use super::text_record::TextRecord;
 
 const LABELS: [&str; 15] = [
     "total",
@@ -45,9 +44,9 @@ struct Sum {
 }
 
 impl Candidate {
-    pub(super) fn of(last: &StringRecord) -> Option<Self> {
+    pub(super) fn of(last: &TextRecord) -> Option<Self> {
         let at = last.iter().position(|cell| Cell::of(cell.trim()) == Cell::Text)?;
-        let label = last[at].to_lowercase();
+        let label = last.cell(at).to_lowercase();
         let mut words =
             label.split(|c: char| !c.is_alphanumeric()).filter(|&word| !matches!(word, "" | "grand"));
         let first = words.next().filter(|word| LABELS.contains(word) || WEAK_LABELS.contains(word))?;
@@ -68,9 +67,9 @@ impl Candidate {
     }
 
     /// Adds one of the rows above.
-    pub(super) fn add(&mut self, row: &StringRecord) {
+    pub(super) fn add(&mut self, row: &TextRecord) {
         for sum in &mut self.sums {
-            if let Some(value) = row.get(sum.column).and_then(|cell| number(cell, sum.notation)) {
+            if let Some(value) = number(row.cell(sum.column), sum.notation) {
                 sum.found += value;
                 sum.terms += 1;
             }

@@ -4,10 +4,10 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::folder::{self, is_lock_file};
-use super::left_out;
-use crate::files::Dialect;
-use crate::files::error::{Fault, LoadError};
+use super::error::{Fault, LoadError};
+use super::input::folder::{self, Listing, is_lock_file};
+use super::input::left_out;
+use super::{Dialect, json_shards};
 
 /// The order in which the files of a folder or a pattern are read, which gives their rows their numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,14 +40,6 @@ pub fn files_of(path: &Path) -> Result<Files, LoadError> {
         .map_err(|fault| LoadError { path: path.to_owned(), fault })?;
     let paths = listing.map_or_else(|| vec![path.to_owned()], |listing| listing.parts);
     Ok(Files { paths, warnings })
-}
-
-/// The files of a table that is split.
-#[derive(Default)]
-pub(crate) struct Listing {
-    pub(crate) parts: Vec<PathBuf>,
-    /// The warnings that name the other files.
-    pub(crate) left_out: Vec<String>,
 }
 
 /// The parts in order. `None` if the table is one file.
@@ -86,7 +78,9 @@ fn list_one(path: &Path, dialect: &Dialect, warnings: &mut Vec<String>) -> Resul
     let pattern = path.to_str().filter(|text| text.contains(['*', '?', '[']) && !path.exists());
     let mut listing = match pattern {
         Some(pattern) => matches(pattern)?,
-        None if path.is_dir() && path != Path::new("-") => folder::list(path, dialect)?,
+        None if path.is_dir() && path != Path::new("-") => {
+            folder::list(path, |json, parts| json_shards::among(json, parts, dialect))?
+        }
         None => return Ok(None),
     };
     warnings.extend_from_slice(&listing.left_out);
