@@ -5,10 +5,12 @@ use std::io::Read;
 
 use tensor_kernels::{AlignedBuf, DenseRows, KernelError, MapError, MappedRows};
 
-use super::elements::Element;
+use super::elements::{Class, Element};
 use super::matrix::{Labels, Matrix};
 use super::narrow::Location;
+use super::precision::EMBEDDING_COLUMNS;
 use super::rounding::{Number, Rounding};
+use super::wide::{Given, WideRows};
 use crate::files::error::Fault;
 use crate::files::{BitRows, Context, FileError, Mode, Narrowing, Rows, memory};
 
@@ -157,6 +159,13 @@ impl Array {
             })?;
             return matrix.finish(context);
         }
+        if is_rounded
+            && (element.class, element.size) == (Class::Float, 8)
+            && dim < EMBEDDING_COLUMNS
+            && context.options.bits.is_none()
+        {
+            return self.read_doubles(reader);
+        }
         memory::check((rows * dim * size_of::<f32>()) as u64)?;
         let mut buffer = AlignedBuf::<f32>::zeroed(rows * dim);
         let values = &mut buffer[..];
@@ -193,6 +202,32 @@ impl Array {
             })?;
         }
         rounding.given.finish(Rows::Dense(DenseRows::new(buffer, rows, dim)?))
+    }
+
+    /// Rows of f64 that are too short for embeddings. All their given values are kept, so none needs a step of its own.
+    fn read_doubles(&self, reader: &mut dyn Read) -> Result<Rows, Fault> {
+        let Self { element, rows, dim, .. } = *self;
+        memory::check((rows * dim * (size_of::<f32>() + size_of::<f64>())) as u64)?;
+        let mut rounded = AlignedBuf::<f32>::zeroed(rows * dim);
+        let mut given = Vec::with_capacity(rows * dim);
+        let mut is_changed = false;
+
+        element.pieces(reader, rows * dim, |start, bytes| {
+            given.extend(bytes.as_chunks().0.iter().copied().map(f64::from_le_bytes));
+            let mut are_finite = true;
+            for (rounded, &value) in rounded[start..].iter_mut().zip(&given[start..]) {
+                *rounded = value as f32;
+                are_finite &= rounded.is_finite();
+                is_changed |= f64::from(*rounded) != value;
+            }
+
+            let is_bad = |&at: &usize| !rounded[at].is_finite();
+            let bad = if are_finite { None } else { (start..given.len()).find(is_bad) };
+            bad.map_or(Ok(()), |at| Err(Number::Double(given[at]).refuse(at, at / dim, at % dim)))
+        })?;
+
+        let rounded = Rows::Dense(DenseRows::new(rounded, rows, dim)?);
+        Ok(if is_changed { Rows::Wide(WideRows::new(Given::Memory(given), rounded)) } else { rounded })
     }
 
     fn read_wide(&self, reader: &mut dyn Read, context: &mut Context<'_>) -> Result<Rows, Fault> {

@@ -18,6 +18,8 @@ const COARSE_SHARE: f64 = 1.0 / (1 << 20) as f64;
 const LARGE: f64 = (1 << 15) as f64;
 /// Up to here, f32 holds every integer.
 const EXACT_INTEGERS: f64 = (1 << 24) as f64;
+/// About so many values are measured side by side.
+const STRIPE_VALUES: usize = 128;
 /// The rows whose neighbours are looked for.
 const SAMPLE_ROWS: usize = 64;
 /// A table is coarse if this share of its rows has a neighbour for which rounding matters.
@@ -81,16 +83,27 @@ impl Columns {
     fn of(given: &[f64], dim: usize) -> Self {
         // Comparisons, unlike `f64::max`, are vectorised.
         let max = |a: f64, b: f64| if b > a { b } else { a };
-        let mut low = vec![f64::MAX; dim];
-        let mut high = vec![f64::MIN; dim];
-        let mut errors = vec![0.0; dim];
-        for row in given.chunks_exact(dim.max(1)) {
-            for (((low, high), error), &value) in low.iter_mut().zip(&mut high).zip(&mut errors).zip(row) {
-                *low = if value < *low { value } else { *low };
+        let min = |a: f64, b: f64| if b < a { b } else { a };
+
+        // Short rows are taken several at a time, which fills the vectors.
+        let width = dim * (STRIPE_VALUES.min(given.len()) / dim.max(1)).max(1);
+        let mut low = vec![f64::MAX; width];
+        let mut high = vec![f64::MIN; width];
+        let mut errors = vec![0.0; width];
+        for rows in given.chunks(width.max(1)) {
+            for (((low, high), error), &value) in low.iter_mut().zip(&mut high).zip(&mut errors).zip(rows) {
+                *low = min(*low, value);
                 *high = max(*high, value);
                 *error = max(*error, rounding_error(value));
             }
         }
+
+        for at in dim..width {
+            low[at % dim] = min(low[at % dim], low[at]);
+            high[at % dim] = max(high[at % dim], high[at]);
+            errors[at % dim] = max(errors[at % dim], errors[at]);
+        }
+        [&mut low, &mut high, &mut errors].into_iter().for_each(|all| all.truncate(dim));
         Self { low, high, errors }
     }
 
