@@ -35,7 +35,8 @@ def test_files_and_pickles_keep_the_names_of_the_columns(kind: str, tmp_path: Pa
         index = tc.Index.open(tmp_path / "a.index")
         assert nearest(index, SWAPPED) == [0, 1]
     assert nearest(index, SWAPPED.to_numpy()) == [1, 0]
-    with pytest.raises(ValueError, match="rename them"):
+    assert nearest(index, SWAPPED.rename(columns=str.upper)) == [0, 1]
+    with pytest.raises(ValueError, match="got the columns .*, expected .*; rename them"):
         nearest(index, TABLE.add_suffix("itude"))
 
 

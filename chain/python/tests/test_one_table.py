@@ -37,8 +37,8 @@ def chat(number):
 
 def records():
     rng = random.Random(0)
-    # Each place is a few centimetres from the last one.
-    places = [{"east": 512.25 + row / 32, "north": 511.5 + rng.randrange(8) / 64} for row in range(ROWS)]
+    # Metres on a national grid. The places are a few centimetres apart, where float32 has steps of half a metre.
+    places = [{"east": 5_120_000.25 + row / 32, "north": 6_110_000.5 + rng.randrange(8) / 64} for row in range(ROWS)]
     originals = [COPIES.get(row, row) for row in range(ROWS)]
     return [{"id": 1000 * row, **places[like], "messages": chat(like)} for row, like in enumerate(originals)]
 
@@ -172,3 +172,10 @@ def test_other_names_are_not_matched_by_position():
             with pytest.raises(ValueError, match=r"got the columns \['longitude', 'latitude'\], expected \['lat'"):
                 search(rows)
         assert search(np.array([[60.0, 10.0]]))[0].tolist() == [[0]]
+
+
+@pytest.mark.parametrize("frame", [pd.DataFrame, pl.DataFrame])
+def test_long_integers_beside_floats_are_not_rounded(frame):
+    times = frame({"x": [0.5, 0.5], "nanoseconds": [2**60, 2**60 + 1]})
+    with pytest.raises(ValueError, match=f"row 1, column 1: {2**60 + 1} has more digits than float64 holds"):
+        tc.dedupe(times, 0, metric="l2")

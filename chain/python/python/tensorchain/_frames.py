@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import numbers
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -87,13 +87,15 @@ def components(name: str, data: Any, names: Sequence[str] = ()) -> Any:
     if type(data) is np.ndarray:
         return data
     if _is_pandas(data) and data.ndim == 1 and len(names) > 1 and (own := _if_distinct_strings(list(data.index))):
-        if set(own) >= set(names):
-            return data[list(names)]
+        if found := find_names(own, names):
+            return data[found]
         if np.ndim(data.iloc[0]) == 0:
             check_names(name, own, names)
 
-    if len(names) > 1 and set(column_names(data)) >= set(names):
-        return every_column(name, data if column_names(data) == list(names) else select(data, names))
+    own = column_names(data)
+    if found := find_names(own, names):
+        table = every_column(name, data if found == own else select(data, found))
+        return Components(list(names), table.values)
     chosen = _chosen(name, data)
     check_names(name, column_names(chosen), names)
     return chosen
@@ -101,11 +103,16 @@ def components(name: str, data: Any, names: Sequence[str] = ()) -> Any:
 
 def every_column(name: str, data: Any) -> Any:
     """As `components`, but no column of a table is left out."""
+    if isinstance(data, Components):
+        return data
     arrow = _arrow.view(name, data)
     if arrow is None:
         return Components(column_names(data), _frame_values(name, data)) if is_table(data) else data
     if not arrow.is_column:
-        return Components(column_names(arrow), _arrow.to_numpy(arrow))
+        values = _arrow.to_numpy(arrow)
+        if len(arrow.column_names) > 1:
+            _check_integers(name, values, lambda at: _arrow.to_numpy(arrow.select([at]))[:, 0])
+        return Components(column_names(arrow), values)
     if arrow.kinds == ["vectors"]:
         return _arrow.to_numpy(arrow)
     return _arrow.to_numpy(arrow)[:, 0] if arrow is data else data
@@ -119,6 +126,18 @@ def chosen_positions(name: str, frame: Any) -> list[int]:
     return positions
 
 
+def find_names(own: Sequence[str], wanted: Sequence[str]) -> list[str]:
+    """The `own` name for each of several components, which may be in another case. Nothing if one is missing."""
+    if len(wanted) < 2:
+        return []
+    if set(own) >= set(wanted):
+        return list(wanted)
+
+    by_lower_case = {name.lower(): name for name in own}
+    found = [by_lower_case[name.lower()] for name in wanted if name.lower() in by_lower_case]
+    return found if len(by_lower_case) == len(own) and len(set(found)) == len(wanted) else []
+
+
 def check_names(name: str, own: Sequence[str], expected: Sequence[str]) -> None:
     """Refuses components that could only be matched by position. Another number of them is refused later."""
     if len(own) == len(expected) > 1 and list(own) != list(expected):
@@ -126,6 +145,16 @@ def check_names(name: str, own: Sequence[str], expected: Sequence[str]) -> None:
             f"{name}: got the columns {list(own)!s:.200}, expected {list(expected)!s:.200}; rename them, or pass "
             "their array to match them by position"
         )
+
+
+def check_widened(name: str, integers: NDArray[Any], widened: NDArray[Any], first_column: int = 0) -> None:
+    """Refuses a matrix of integers that has lost digits as float64."""
+    with np.errstate(invalid="ignore"):
+        for row, column in np.argwhere(widened.astype(integers.dtype) != integers)[:1]:
+            raise ValueError(
+                f"{name}: row {row}, column {first_column + column}: {integers[row, column]} has more digits than "
+                "float64 holds; subtract an offset from the column, or leave it out"
+            )
 
 
 def frame_columns(frame: Any) -> list[Any]:
@@ -155,7 +184,19 @@ def _chosen(name: str, data: Any) -> Any:
 def _frame_values(name: str, frame: Any) -> NDArray[Any]:
     if len(frame.columns) == 1 and column_kinds(name, frame) == ["vectors"]:
         return np.asarray(every_column(name, frame_columns(frame)[0]))
-    return np.asarray(frame)
+
+    values = np.asarray(frame)
+    _check_integers(name, values, lambda at: np.asarray(frame_columns(frame)[at]))
+    return values
+
+
+def _check_integers(name: str, values: NDArray[Any], column_at: Callable[[int], NDArray[Any]]) -> None:
+    """Beside a column of floats, integers become float64, which rounds the longest."""
+    if values.dtype != np.float64 or not values.size:
+        return
+    for at in np.flatnonzero(np.maximum(values.max(axis=0), -values.min(axis=0)) >= 2**53).tolist():
+        if (column := column_at(at)).dtype.kind in "iu":
+            check_widened(name, column[:, None], values[:, at : at + 1], at)
 
 
 def _described(frame: Any) -> list[tuple[str, str, bool, int]]:

@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 
 from . import _arrow, _native
 from ._dlpack import from_dlpack
-from ._frames import Components, column_names, components, is_sequence, read_each, read_once
+from ._frames import Components, check_widened, column_names, components, is_sequence, read_each, read_once
 from ._warn import warn as warn  # noqa: PLC0414
 
 Matrix: TypeAlias = Any
@@ -317,12 +317,7 @@ def _given_values(name: str, array: NDArray[Any], rounded: NDArray[Any]) -> NDAr
 
     given: NDArray[np.float64] = array.astype(np.float64, order="C", copy=not array.flags.aligned)
     if array.dtype.kind != "f" and largest >= 2**53:
-        with np.errstate(invalid="ignore"):
-            for row, column in np.argwhere(given.astype(array.dtype) != array)[:1]:
-                raise ValueError(
-                    f"{name}: row {row}, column {column}: {array[row, column]} has more digits than float64 holds; "
-                    "subtract an offset from the column, or leave it out"
-                )
+        check_widened(name, array, given)
     return given
 
 

@@ -55,8 +55,8 @@ def vector_columns(name: str, data: _inputs.Matrix, scheduler: Any, names: Seque
         return _frames.components(name, data, names)
     if not _frames.is_table(data) or len(data.columns) == 1:
         return data
-    if len(names) > 1 and set(_frames.column_names(data)) >= set(names):
-        return data[list(names)]
+    if found := _frames.find_names(_frames.column_names(data), names):
+        return data[found]
 
     positions = _frames.chosen_positions(name, _first_rows(data, scheduler))
     chosen = data if len(positions) == len(data.columns) else data.iloc[:, positions]
