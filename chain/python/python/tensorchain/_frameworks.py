@@ -7,9 +7,9 @@ import os
 import re
 from typing import TYPE_CHECKING, Literal, TypeVar
 
-from ._inputs import warn
 from ._ledger import Ledger, connect
 from ._native import NoCollectionError
+from ._warn import warn
 
 if TYPE_CHECKING:
     from collections.abc import Callable

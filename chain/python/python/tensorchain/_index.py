@@ -31,11 +31,11 @@ from ._inputs import (
     integer,
     scipy_sparse,
     threshold_text,
-    warn,
 )
 from ._mapped_index import open_mapped
 from ._progress import Progress, reporting
 from ._search import ApproximateNeighbors, Lists, Neighbors, padded
+from ._warn import warn
 
 _DTYPES = ("float32", "float16", "int8", "uint8")
 

@@ -18,7 +18,7 @@ from numpy.typing import NDArray
 from . import _arrow, _native
 from ._dlpack import from_dlpack
 from ._frames import Components, check_widened, column_names, components, is_sequence, read_each, read_once
-from ._warn import warn as warn  # noqa: PLC0414
+from ._warn import warn
 
 Matrix: TypeAlias = Any
 """Rows of real numbers: an array, nested lists, a table, a column of lists, or a SciPy matrix. An array is NumPy's, or

@@ -10,21 +10,10 @@ from numpy.typing import ArrayLike, NDArray
 from . import _native
 from ._engine import engine
 from ._frames import column_names, components, read_each
-from ._inputs import (
-    Matrix,
-    Rows,
-    as_array,
-    as_dense,
-    as_rows,
-    check_metric,
-    choice,
-    decimal_text,
-    integer,
-    unmasked,
-    warn,
-)
+from ._inputs import Matrix, Rows, as_array, as_dense, as_rows, check_metric, choice, decimal_text, integer, unmasked
 from ._mapped import warn_of_random_access
 from ._progress import Progress, reporting
+from ._warn import warn
 
 METHODS = ("lloyd", "local")
 METRICS = ("l2", "cosine")

@@ -7,7 +7,8 @@ import mmap
 import numpy as np
 
 from . import _native
-from ._inputs import Rows, warn
+from ._inputs import Rows
+from ._warn import warn
 
 
 def is_mapped(rows: Rows) -> bool:

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from . import _native
 from ._engine import engine
-from ._inputs import warn
+from ._warn import warn
 
 if sys.platform != "win32":
     import fcntl

@@ -17,10 +17,11 @@ from ._cells import Column
 from ._compared import Reading, default_metric, share_of_texts
 from ._engine import engine, reporting_to
 from ._frames import column_names, read_each
-from ._inputs import Matrix, integer, threshold_text, warn
+from ._inputs import Matrix, integer, threshold_text
 from ._progress import Progress, part, reporting
 from ._recall import attach_report, recall_target
 from ._texts import aligned, as_keys, as_texts, in_order_of, text_rows
+from ._warn import warn
 
 _LEAST_THRESHOLD = Decimal("0.0001")
 

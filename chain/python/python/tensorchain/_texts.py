@@ -11,7 +11,8 @@ import numpy as np
 from . import _arrow, _native
 from ._cells import Column, has_words, is_missing, spelled_columns, values_of
 from ._frames import SAMPLE_ROWS, column_kinds, column_names, is_table, read_once, select
-from ._inputs import Int8Rows, Rows, choice, integer, warn
+from ._inputs import Int8Rows, Rows, choice, integer
+from ._warn import warn
 
 TERMS = ("trigrams", "words", "sets")
 _SEPARATOR = " | "

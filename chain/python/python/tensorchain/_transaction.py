@@ -8,7 +8,8 @@ import numpy as np
 
 from . import _native
 from ._frames import column_names
-from ._inputs import Matrix, Rows, for_storage, unmasked, warn
+from ._inputs import Matrix, Rows, for_storage, unmasked
+from ._warn import warn
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray

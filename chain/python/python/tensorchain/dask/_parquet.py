@@ -12,6 +12,7 @@ import numpy as np
 from dask.delayed import delayed
 
 from .. import _arrow, _frames, _inputs, _native
+from .._warn import warn
 from ._partitions import Partition, convert_chunk
 
 # Row groups of one file are read together until they have so many values.
@@ -79,7 +80,7 @@ def _files(paths: list[str]) -> Iterator[Path]:
             raise ValueError(f"rows: got the URL {path!r}, expected a path; pass dask.dataframe.read_parquet(url)")
         files, notes = _native.files_of(os.path.expanduser(path))
         for note in notes:
-            _inputs.warn(f"{path}: {note}")
+            warn(f"{path}: {note}")
         yield from files
 
 
@@ -88,7 +89,7 @@ def _choose(file: str, column: str | None) -> _Source:
     batch = next(_batches(file, None, None, _frames.SAMPLE_ROWS))
     chosen, notes = _native.read_arrow(f"rows: {file}", batch, True).choose(column)
     for note in notes:
-        _inputs.warn(f"{file}: {note}")
+        warn(f"{file}: {note}")
     names = chosen.column_names
     return _Source(list(dict.fromkeys(chosen.root_names)), names[0] if len(names) == 1 else None)
 
