@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// About one in 30 other columns then passes.
 const COLUMNS_PER_WORD: u64 = 8;
 /// Columns that are looked up together.
-const BLOCK: usize = 256;
+const BLOCK: usize = u64::BITS as usize;
 
 pub(super) struct Filter(Vec<AtomicU64>);
 
@@ -24,21 +24,21 @@ impl Filter {
         }
     }
 
-    /// Visits the positions of the columns that pass. The lookups have no branches, so that their cache misses overlap.
+    /// Visits the positions of the columns that pass. The cache misses of the lookups overlap, since no branch and no
+    /// address of a store depends on them.
     #[inline]
     pub(super) fn for_each_passing<E>(
         &self,
         columns: &[u32],
         mut visit: impl FnMut(usize) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut passing = [0_u8; BLOCK];
         for (number, block) in columns.chunks(BLOCK).enumerate() {
-            let mut count = 0;
-            for (at, &column) in block.iter().enumerate() {
-                passing[count % BLOCK] = at as u8;
-                count += usize::from(self.contains(column));
+            let mut passing =
+                block.iter().rfold(0_u64, |bits, &column| bits << 1 | u64::from(self.contains(column)));
+            while passing != 0 {
+                visit(number * BLOCK + passing.trailing_zeros() as usize)?;
+                passing &= passing - 1;
             }
-            passing[..count].iter().try_for_each(|&at| visit(number * BLOCK + usize::from(at)))?;
         }
         Ok(())
     }
