@@ -1,10 +1,10 @@
-//! The two files that Hugging Face's `save_to_disk` writes beside its shards. `load_from_disk` needs them in a copy too.
+//! The files that Hugging Face's `save_to_disk` writes beside its shards. `load_from_disk` needs them in a copy too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -15,6 +15,7 @@ use crate::files::tables::shards::Shard;
 
 const STATE: &str = "state.json";
 const INFO: &str = "dataset_info.json";
+const SPLITS: &str = "dataset_dict.json";
 
 /// Copies the description of each data set whose shards are all written. `is_kept` has an entry for each row.
 pub(super) fn copy_descriptions(
@@ -43,8 +44,20 @@ pub(super) fn copy_descriptions(
         state["_fingerprint"] = fingerprint(&state["_fingerprint"], is_kept.clone()).into();
         write(output, &shard.name.with_file_name(STATE), &serde_json::to_vec_pretty(&state)?)?;
         write(output, &shard.name.with_file_name(INFO), &info)?;
+        if let Some((name, splits)) = list_of_one_split(shard) {
+            write(output, &name, &splits)?;
+        }
     }
     Ok(())
+}
+
+/// The name in the output and the content of the list of splits, if that has only the folder of this shard.
+fn list_of_one_split(shard: &Shard) -> Option<(PathBuf, Vec<u8>)> {
+    let folder = shard.name.parent()?;
+    let split = folder.file_name()?.to_str()?;
+    let content = fs::read(shard.path().parent()?.with_file_name(SPLITS)).ok()?;
+    let listed: Value = serde_json::from_slice(&content).ok()?;
+    (listed["splits"] == serde_json::json!([split])).then(|| (folder.with_file_name(SPLITS), content))
 }
 
 /// The library caches results by the fingerprint, so other rows need another.

@@ -63,6 +63,7 @@ impl CellType {
                 text.make_ascii_lowercase()
             }
             Self::Nested if json_text::is_nested(text) => *text = nested::canonical(text),
+            Self::Text if is_chat(text) => *text = nested::canonical(text),
             Self::Boolean | Self::Nested | Self::Text | Self::Missing => {}
         }
     }
@@ -95,7 +96,12 @@ impl Field {
     #[inline]
     pub(crate) fn spell(&mut self) -> CellType {
         let Some(text) = &mut self.text else { return CellType::Missing };
-        if self.kind.is_list || (self.kind.scalar == Scalar::Json && text.starts_with(['[', '{'])) {
+        let is_nested = match self.kind.scalar {
+            _ if self.kind.is_list => true,
+            Scalar::Json => text.starts_with(['[', '{']),
+            _ => is_chat(text),
+        };
+        if is_nested {
             *text = nested::canonical(text);
             return CellType::Nested;
         }
@@ -113,6 +119,13 @@ impl Field {
             text => text,
         }
     }
+}
+
+/// Whether a string holds a JSON list of objects or of strings, as `json.dumps` makes of a chat.
+#[inline]
+fn is_chat(text: &str) -> bool {
+    text.strip_prefix('[').is_some_and(|items| items.trim_ascii_start().starts_with(['{', '"']))
+        && json_text::is_nested(text)
 }
 
 #[inline]

@@ -9,7 +9,7 @@ use arrow_array::types::Float32Type;
 use arrow_schema::{DataType, FieldRef, Fields, Schema};
 
 use super::ids::id;
-use super::values::{Value, extension, item_field, numbers, value_type};
+use super::values::{Value, extension, is_variant, item_field, numbers, value_type};
 use crate::files::cells::field::{Field, Scalar};
 use crate::files::columns::{Column, Kind};
 use crate::files::error::Fault;
@@ -206,6 +206,12 @@ impl Leaf {
 
     #[cold]
     fn unread_type(&self) -> Fault {
+        if is_variant(self.value_type()) {
+            return Fault::content(format!(
+                "column `{}` has the type VARIANT, which is not read; cast it to JSON",
+                self.name
+            ));
+        }
         Fault::content(format!(
             "column `{}` has the type {}, which can only be copied to another Arrow file",
             self.name,

@@ -141,6 +141,9 @@ impl<'a> Value<'a> {
 
     /// As [`cell`](Self::cell), but a value of the type JSON is what it denotes, as it is in JSON Lines.
     pub(super) fn compared(self) -> Option<Field> {
+        if is_variant(self.array.data_type()) {
+            return None;
+        }
         let cell = self.cell_with(|inner| inner.compared())?;
         Some(match &cell.text {
             Some(json) if self.is(extension::JSON) && serde_json::from_str::<&RawValue>(json).is_ok() => {
@@ -254,6 +257,13 @@ const fn per_day(unit: TimeUnit) -> i64 {
         TimeUnit::Microsecond => 86_400_000_000,
         TimeUnit::Nanosecond => 86_400_000_000_000,
     }
+}
+
+/// Whether a struct is how Parquet and Arrow store the type VARIANT. Its fields are an encoding, and not the content.
+pub(super) fn is_variant(data_type: &DataType) -> bool {
+    let DataType::Struct(fields) = data_type else { return false };
+    let is_binary = |name| fields.find(name).is_some_and(|(_, field)| field.data_type().is_binary());
+    is_binary("metadata") && (is_binary("value") || fields.find("typed_value").is_some())
 }
 
 /// The type without a dictionary or runs around it.
