@@ -220,6 +220,13 @@ def test_a_saved_data_set_is_written_as_shards_with_its_description(tmp_path, fl
     assert new_state["_data_files"] == state["_data_files"] and new_state["_fingerprint"] != state["_fingerprint"]
     assert (tmp_path / "out/dataset_info.json").read_text() == '{"license": "mit"}'
 
+    (tmp_path / "saved").mkdir()
+    (tmp_path / "in").rename(tmp_path / "saved/train")
+    (tmp_path / "saved/dataset_dict.json").write_text('{"splits": ["train"]}')
+    run(tmp_path, f"dedupe saved {flags} --out copy/")
+    assert (tmp_path / "copy/dataset_dict.json").read_text() == '{"splits": ["train"]}'
+    assert (tmp_path / "copy/train/state.json").exists()
+
 
 @pytest.mark.parametrize(("dtype", "order"), [("float16", "C"), (">f8", "F"), ("int8", "C")])
 def test_shards_of_npy_keep_their_type(tmp_path, dtype, order):

@@ -21,7 +21,7 @@ ROWS[50:] = ROWS[:10]
 REMOVED = list(range(50, 60))
 FRAME = pd.DataFrame(ROWS).add_prefix("x").assign(id=range(len(ROWS)))
 CALLS = {
-    "dedupe": lambda rows: tc.dask.dedupe(rows, 0.99),
+    "dedupe": lambda rows: tc.dask.dedupe(rows, 0.99, metric="cosine"),
     "corpus": lambda rows: tc.dask.search(rows, ROWS[:1]),
     "queries": lambda rows: tc.dask.search(ROWS, rows),
     "pairs": lambda rows: tc.dask.pairs(rows, threshold=0.99),
@@ -44,7 +44,7 @@ def test_rows_without_a_fixed_order_are_refused(call, method):
 
 def test_a_persisted_merge_names_the_callers_rows():
     frame = merged().persist()
-    kept = frame.compute()[tc.dask.dedupe(frame, 0.99).keep]
+    kept = frame.compute()[tc.dask.dedupe(frame, 0.99, metric="cosine").keep]
     assert sorted(kept["id"] % 50) == list(range(50))
 
 
@@ -64,6 +64,13 @@ def test_a_dotted_name_is_no_field_of_another_column(tmp_path):
 
     assert tc.dask.dedupe(tmp_path / "both.parquet", 0.99, column="emb.v").removed.tolist() == REMOVED
     assert tc.dask.dedupe(tmp_path / "field.parquet", 0.99, column="emb.v").removed.tolist() == REMOVED
+
+
+def test_a_few_numeric_columns_have_no_default_metric(tmp_path):
+    FRAME.to_parquet(tmp_path / "a.parquet")
+    for rows in FRAME, dd.from_pandas(FRAME, 2), tmp_path / "a.parquet":
+        with pytest.raises(ValueError, match="rows: a table of a few numeric columns has no default metric"):
+            tc.dask.dedupe(rows, 0.99)
 
 
 def test_a_url_names_the_way_to_read_it(tmp_path):

@@ -151,6 +151,22 @@ def test_chats_without_the_field_are_no_duplicates(tmp_path, file):
     assert removed_by_command(tmp_path, f"{file} --text messages.content --shingles 5 --threshold 1") == []
 
 
+def test_a_chat_in_a_string_has_the_same_text(tmp_path):
+    frame = pd.DataFrame({"messages": as_json(CHATS)})
+    frame.to_csv(tmp_path / "a.csv", index=False)
+    assert tc.read(tmp_path / "a.csv", text="messages") == texts_of(CHATS)
+    assert texts_of(frame) == texts_of(pl.DataFrame({"messages": as_json(CHATS)})) == texts_of(CHATS)
+
+
+def test_a_variant_is_not_compared_by_its_encoding(tmp_path):
+    query = duckdb.sql("select [{'content': 'hello'}]::variant as messages")
+    query.write_parquet(str(tmp_path / "a.parquet"))
+    with pytest.raises(ValueError, match="column `messages` has the type VARIANT"):
+        tc.read(tmp_path / "a.parquet", text="messages")
+    with pytest.raises(TypeError, match="column `messages` has the type VARIANT"):
+        tc.dedupe(query, 0.8)
+
+
 def test_nulls_are_no_words():
     assert tc.dedupe([[None], ["null"], [None, None], [{"a": None}]], 1, shingles=1).keep.all()
 

@@ -210,8 +210,8 @@ def dedupe(
         reading = reading._replace(dedupes=True, has_metric=has_metric)
         compared = reading.compared(data, pool, advance)
         rows, texts = compared.rows, compared.texts
-        if not has_metric and (reason := _native.why_metric_is_needed(compared.named_columns)):
-            raise ValueError(f"data: {reason}; pass metric='l2' with the largest distance, or metric='cosine'")
+        if not has_metric:
+            check_default_metric("data", compared.named_columns)
         options = compared.options(threshold, target) | {"chains": bool(chains), "nearest": bool(nearest)}
         if texts is not None and metric in ("cosine", "jaccard", "dot") and threshold <= 0:
             raise ValueError(f"threshold: got {options['threshold']}, which any two texts reach; expected more than 0")
@@ -236,6 +236,12 @@ def dedupe(
     result = Deduplicated(keep, removed, kept, scores)
     attach_report(result, reached)
     return result
+
+
+def check_default_metric(name: str, named_columns: int) -> None:
+    """Refuses to drop the rows of so many numeric columns by a cosine that nobody chose."""
+    if reason := _native.why_metric_is_needed(named_columns):
+        raise ValueError(f"{name}: {reason}; pass metric='l2' with the largest distance, or metric='cosine'")
 
 
 def match_threshold(threshold: float | None, metric: str, columns: int, one_to_one: bool = False) -> str:

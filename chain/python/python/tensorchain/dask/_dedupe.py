@@ -14,9 +14,9 @@ from dask.delayed import delayed
 from numpy.typing import NDArray
 from scipy.sparse import csr_array
 
-from .. import _inputs, _native
+from .. import _frames, _inputs, _native
 from .._engine import engine
-from .._matching import Deduplicated
+from .._matching import Deduplicated, check_default_metric
 from .._progress import Progress, Report, reporting
 from .._recall import attach_report, recall_target
 from ._compute import compute
@@ -32,7 +32,7 @@ def dedupe(
     *,
     recall: float | None = None,
     seed: int = 0,
-    metric: str = "cosine",
+    metric: str | None = None,
     column: str | None = None,
     threads: int | None = 1,
     scheduler: Any = None,
@@ -48,7 +48,7 @@ def dedupe(
         rows: A Dask array, frame or column of lists; or Parquet files, folders or patterns that all workers can read.
         threshold: As for `tensorchain.dedupe`, and so are `recall` and `seed`. Without a recall, the time grows with
             the square of the rows.
-        metric: ``cosine``, ``l2`` or ``dot``.
+        metric: ``cosine``, ``l2`` or ``dot``. The default is the cosine, except for a table of a few numeric columns.
         column: The column of vectors in Parquet. By default the columns are chosen as the commands choose them.
         threads: As for `search`, and so are `scheduler` and `progress`.
 
@@ -56,7 +56,8 @@ def dedupe(
     >>> dedupe(da.from_array([[3, 4], [1, 0], [6, 8]], chunks=(2, 2)), 0.99, recall=0.99).keep.tolist()
     [True, True, False]
     """
-    metric = _inputs.check_metric(metric, _inputs.DENSE_METRICS)
+    has_metric = metric is not None
+    metric = _inputs.check_metric("cosine" if metric is None else metric, _inputs.DENSE_METRICS)
     criteria = {"metric": metric, "threshold": _inputs.threshold_text(threshold, metric)}
     target = recall_target(recall, seed)
     pool = engine(threads, "cpu")
@@ -66,11 +67,15 @@ def dedupe(
 
     with reporting(progress, "dedupe") as report:
         if paths:
-            partitions = parquet_partitions(paths, column, metric)
+            partitions, names = parquet_partitions(paths, column, metric)
         else:
-            partitions = partitions_of("rows", vector_columns("rows", rows, scheduler), metric, scheduler)
+            rows = vector_columns("rows", rows, scheduler)
+            partitions, names = partitions_of("rows", rows, metric, scheduler), _frames.column_names(rows)
+
         reached: tuple[float, str | None] | None
         with computed_once(partitions, scheduler) as stored:
+            if not has_metric and len(names) == stored.shape[1]:
+                check_default_metric("rows", len(names))
             if _needs_given_values(stored, threshold, scheduler):
                 options = {"threshold": threshold, "metric": metric, "threads": threads}
                 removed, kept, scores = _later_rows(

@@ -40,8 +40,8 @@ def as_paths(rows: object) -> list[str]:
     return paths if len(paths) == len(listed) else []
 
 
-def parquet_partitions(paths: list[str], column: str | None, metric: str) -> list[Partition]:
-    """Reads only footers. The files are those that the commands read, in the same order."""
+def parquet_partitions(paths: list[str], column: str | None, metric: str) -> tuple[list[Partition], list[str]]:
+    """The blocks, and the top-level columns that they come from. The files are those of the commands, in their order."""
     try:
         import pyarrow.parquet
     except ImportError as error:
@@ -69,9 +69,9 @@ def parquet_partitions(paths: list[str], column: str | None, metric: str) -> lis
             partitions.append(Partition(start, rows, block))
             start += rows
 
-    if not partitions:
+    if source is None:
         raise ValueError(f"rows: found no Parquet file with rows in {', '.join(paths)}")
-    return partitions
+    return partitions, source.roots
 
 
 def _files(paths: list[str]) -> Iterator[Path]:
