@@ -72,6 +72,11 @@ fn rounding_error(value: f64) -> f64 {
     (f64::from(value as f32) - value).abs()
 }
 
+/// How far rounding moves a row.
+fn row_error(row: &[f64]) -> f64 {
+    row.iter().map(|&value| rounding_error(value)).map(|error| error * error).sum::<f64>().sqrt()
+}
+
 /// The range and the largest rounding error of each column.
 struct Columns {
     low: Vec<f64>,
@@ -160,8 +165,9 @@ fn crowded_share(given: &[f64], dim: usize, error: f64) -> f64 {
 
     let count = sample.len();
     let is_close = |a: &[f64], b: &[f64]| {
+        // The error of a far larger row, as in a column of populations, does not concern these two.
         a.iter().zip(b).all(|(a, b)| (a - b).abs() <= reach)
-            && (noise(error)..reach).contains(&distance(a, b))
+            && (noise(error)..reach.min((row_error(a) + row_error(b)) / TOLERANCE)).contains(&distance(a, b))
     };
     for row in rows.filter(|row| is_near_sample[bucket(row[key])]) {
         let first = sample.partition_point(|other| other[key] < row[key] - reach);
