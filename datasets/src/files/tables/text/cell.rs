@@ -68,7 +68,7 @@ impl Notation {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn plain(text: &str) -> Option<Number> {
     let value: f64 = text.parse().ok()?;
     // From 2^53 on f64 itself rounds integers, which would hide that they lose digits.

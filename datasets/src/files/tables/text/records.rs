@@ -179,7 +179,7 @@ impl Read for Lines {
             self.ended = std::mem::replace(&mut self.at_line_start, true);
             return if self.ended { Ok(0) } else { (&b"\n"[..]).read(buffer) };
         }
-        let len = { available }.skip_until(self.line_end)?;
+        let len = memchr::memchr(self.line_end, available).map_or(available.len(), |end| end + 1);
         buffer[..len].copy_from_slice(&available[..len]);
         self.inner.consume(len);
         self.line += u64::from(self.at_line_start);

@@ -4,6 +4,9 @@ use csv::ByteRecord;
 
 use super::decode::as_utf8;
 
+/// A shorter row does not repay the start of the validation with SIMD.
+const SHORT_ROW_BYTES: usize = 64;
+
 /// Like the library's `StringRecord`, which is slower on wide rows beyond ASCII because it validates each cell apart.
 #[derive(Default)]
 pub(super) struct TextRecord {
@@ -14,17 +17,18 @@ pub(super) struct TextRecord {
 
 impl TextRecord {
     /// Takes the cells of a record. `None` unless each is UTF-8.
+    #[inline]
     pub(super) fn fill(&mut self, record: &ByteRecord) -> Option<()> {
-        let text = as_utf8(record.as_slice())?;
-        self.clear();
+        let bytes = record.as_slice();
+        let text = if bytes.len() < SHORT_ROW_BYTES { str::from_utf8(bytes).ok() } else { as_utf8(bytes) }?;
+        self.text.clear();
         self.text.push_str(text);
 
-        let mut end = 0;
-        self.ends.extend(record.iter().map(|cell| {
-            end += cell.len() as u32;
-            end
-        }));
-        (text.is_ascii() || self.ends.iter().all(|&end| text.is_char_boundary(end as usize))).then_some(())
+        self.ends.resize(record.len(), 0);
+        for (at, end) in self.ends.iter_mut().enumerate() {
+            *end = record.range(at).filter(|cell| text.is_char_boundary(cell.end))?.end as u32;
+        }
+        Some(())
     }
 
     pub(super) fn clear(&mut self) {
