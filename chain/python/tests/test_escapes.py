@@ -65,7 +65,7 @@ def test_the_items_of_sets_are_unescaped_and_stay_whole(tmp_path: Path) -> None:
 
 
 def test_a_text_that_holds_json_is_unescaped_only_once(tmp_path: Path) -> None:
-    code = json.dumps([LINES])
+    code = json.dumps({"lines": LINES})
     write_rows(tmp_path / "in.jsonl", json.dumps(code))
     assert tc.read(tmp_path / "in.jsonl", text="text") == [code]
 

@@ -45,7 +45,12 @@ def fail(folder: Path, command: str, code: int, temporary: str = ".") -> str:
     return done.stderr
 
 
-WORKBOOK_WRITERS = ["convert rows.npy", "convert few.npy", "dedupe rows.csv --threshold 1", "search rows.npy -k 1"]
+WORKBOOK_WRITERS = [
+    "convert rows.npy",
+    "convert few.npy",
+    "dedupe rows.csv --metric l2 --threshold 0",
+    "search rows.npy -k 1",
+]
 ARCHIVE_WRITERS = ["convert rows.npy", "convert sparse.npz", "quantize rows.npy", "dedupe arrays.npz --threshold 1"]
 
 
