@@ -32,7 +32,6 @@ impl ScratchFile {
     }
 
     /// For mapping it.
-    #[cfg(feature = "parquet")]
     pub const fn file(&self) -> &File {
         &self.file
     }

@@ -103,6 +103,8 @@ fn harmless_rounding_needs_no_word() {
         "usd,dkk\n1.0921,7.4601\n1.0921,7.4603\n1.1002,7.4601\n",
         "people,area\n83783942,357.6\n5421241,385.2\n",
         "gdp,rate\n1e12,2\n1.5,2.5\n3.5,4.5\n",
+        // The f32 2,000,027,648 as it is printed.
+        "x,y\n2000027600,0\n",
         "x,y\n0.3,1\n0.30000000000000004,1\n",
     ] {
         let loaded = load(&folder.write("a.csv", text.as_bytes()), &ReadOptions::default()).unwrap();

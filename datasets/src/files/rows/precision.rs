@@ -72,6 +72,11 @@ fn rounding_error(value: f64) -> f64 {
     (f64::from(value as f32) - value).abs()
 }
 
+/// Whether a value is an f32, or what one is printed as. A text file that was written from f32 has no other digits to lose.
+fn is_printed_f32(value: f64) -> bool {
+    rounding_error(value) == 0.0 || (value as f32).to_string().parse() == Ok(value)
+}
+
 /// How far rounding moves a row.
 fn row_error(row: &[f64]) -> f64 {
     row.iter().map(|&value| rounding_error(value)).map(|error| error * error).sum::<f64>().sqrt()
@@ -230,7 +235,7 @@ impl WideView<'_> {
     /// large values.
     #[must_use]
     pub fn loss(self) -> Option<Loss> {
-        if !self.is_coarse() {
+        if !self.is_coarse() || self.given().iter().copied().all(is_printed_f32) {
             return None;
         }
         let (given, dim) = (self.given(), self.rounded().dim());

@@ -6,8 +6,10 @@ use std::path::{Component, Path, PathBuf};
 
 use super::{Shard, Stamp};
 use crate::files::error::Fault;
+use crate::files::input::folder;
+#[cfg(feature = "parquet")]
+use crate::files::input::signature;
 use crate::files::input::spool::Spool;
-use crate::files::input::{folder, signature};
 use crate::files::parts;
 use crate::files::source::Source;
 use crate::files::tables::encoding::Encoding;
