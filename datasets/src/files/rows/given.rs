@@ -173,7 +173,8 @@ impl GivenValues {
     }
 
     fn complete_file(self, file: &ScratchFile, rounded: DenseView<'_>) -> Result<Given, Fault> {
-        let (rows, dim) = (rounded.rows(), rounded.dim());
+        let rows = rounded.rows();
+        let dim = rounded.dim();
         file.write(8 * self.start as u64, &self.tail).map_err(Fault::spill)?;
         file.file().set_len(8 * (rows * dim) as u64).map_err(Fault::spill)?;
 

@@ -238,7 +238,8 @@ impl WideView<'_> {
         if !self.is_coarse() || self.given().iter().copied().all(is_printed_f32) {
             return None;
         }
-        let (given, dim) = (self.given(), self.rounded().dim());
+        let given = self.given();
+        let dim = self.rounded().dim();
         if self.precision.crowded_share < TYPICAL_SHARE && !self.changes_lone_integer() && !self.merges_rows()
         {
             return Loss::of_entries(given.chunks_exact(dim).flat_map(|row| row.iter().copied().enumerate()));

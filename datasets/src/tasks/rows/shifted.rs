@@ -95,7 +95,8 @@ impl Offset {
         table: RowsView<'_>,
         rows: impl ExactSizeIterator<Item = usize>,
     ) -> Result<Shifted, KernelError> {
-        let (count, dim) = (rows.len(), self.0.len());
+        let count = rows.len();
+        let dim = self.0.len();
         let needed = 4 * (count * dim) as u64;
         if !fits_in_memory(needed) {
             let available = FreeMemory::now().own;

@@ -510,7 +510,8 @@ pub(super) fn read_same_columns(
         && are_named(&loaded.columns)
     {
         let [own, other] = [&*loaded.columns, names].map(first_names);
-        let (second, first) = (second.display(), first.display());
+        let second = second.display();
+        let first = first.display();
         let message = format!("{second}: the columns are {own}, but those of {first} are {other}; {remedy}");
         return Err(Failure::new(Exit::Usage, message));
     }
