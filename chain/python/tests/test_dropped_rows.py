@@ -121,7 +121,21 @@ def test_short_texts_with_other_numbers_or_symbols_stay(first, second):
     assert len(tc.match([first, second], threshold=0.5).left) == 1
 
 
-def test_a_missing_number_or_one_in_a_later_column_keeps_no_row():
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        (["BOLOGNA", "12 OZ"], ["BOLOGNA", "16 OZ"]),
+        (["Peaches, dehydrated, sulfured, uncooked", "dry"], ["Apricots, dehydrated, sulfured, uncooked", "dry"]),
+    ],
+)
+def test_records_with_another_quantity_or_word_stay_and_misspelt_ones_do_not(first, second):
+    misspelt = [f"{second[0]}s", second[1]]
+    rows = [{"name": name, "pack": pack} for name, pack in (first, second, misspelt)]
+    assert_drops(rows, 0.3, [(2, 1)], streams=False)
+    assert len(tc.match(pd.DataFrame(rows), threshold=0.3).left) == 3
+
+
+def test_a_missing_number_or_a_bare_one_in_a_later_column_keeps_no_row():
     rows = [
         ["Amoxicillin suspension 250", "12"],
         ["Amoxicillin suspension", "12"],

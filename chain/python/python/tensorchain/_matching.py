@@ -173,7 +173,7 @@ def dedupe(
 
     Texts are compared by their trigrams, but chats and texts of over 300 characters by their shingles of five words,
     unless `terms`, `weights` or `shingles` is given. A text stays if it says something of its own: another message, a
-    passage beside a shared template, or in a short text another number or symbol.
+    passage beside a shared template, or in a short text another word, number or symbol.
 
     Args:
         data: Texts as for `match`, or rows as for `search`. For paths, see `dedupe_files`.

@@ -5,13 +5,15 @@
 //! | anything | the rows are chats that differ in one message, or in the number of their messages | `messages` |
 //! | shingles | it has a passage of its own, and shares mainly what many rows have | `passages` |
 //! | shingles | the first of several cells differs as such a message does | `messages` |
-//! | terms | each first cell has a number or a symbol that the other lacks, or two cells are swapped | `records` |
+//! | terms | the cells of a column have other numbers or symbols, or two cells are swapped | `records` |
+//! | terms | the cells of a column have other words, which are not just other spellings | `own_words` |
 //! | terms | the table has a long column, and the score misses the threshold under one of two weightings | `weighting` |
 //!
 //! The conditions can keep thousands of rows that all reach the threshold with each other, such as chats with one
 //! prompt. [`Wording::rarest_evidence`] spares a join their pairs.
 
 mod messages;
+mod own_words;
 mod passages;
 mod records;
 mod weighting;

@@ -1,14 +1,15 @@
-//! Applies the conditions for texts that are compared by their terms, in which numbers and columns weigh too little.
+//! Applies the conditions for texts that are compared by their terms, in which one word or number weighs too little.
 
 use std::borrow::Cow;
 
 use foldhash::HashMap;
 
 use super::messages;
+use super::own_words::Words;
 use crate::text::numbers::for_each_value;
 use crate::text::shingles::Shingler;
-use crate::text::words::{fold, for_each_word, is_alphanumeric, without_accents};
-use crate::text::{DEFAULT_SHINGLE_WORDS, ShingleOptions, TextTable};
+use crate::text::words::{fold, for_each_word, is_alphanumeric, is_numeric, without_accents};
+use crate::text::{DEFAULT_SHINGLE_WORDS, LONG_TEXT_CHARS, ShingleOptions, TextTable};
 
 /// Reads each row when it is first in a pair.
 pub(crate) struct Records<'a> {
@@ -22,11 +23,29 @@ pub(crate) struct Records<'a> {
 }
 
 struct Record {
-    /// The numbers and symbols of the first cell, ascending.
-    values: Vec<u32>,
+    /// Those of each cell.
+    values: Vec<Values>,
+    words: Words,
     /// The words of each cell, if there are several cells.
     cells: Vec<u32>,
     messages: Vec<u32>,
+}
+
+/// The numbers and symbols of a cell.
+#[derive(Default)]
+struct Values {
+    ascending: Vec<u32>,
+    /// Whether the cell begins with a number and has more than numbers, as `12 oz` does.
+    is_quantity: bool,
+}
+
+impl Values {
+    fn agree_with(&self, other: &Self) -> bool {
+        if self.is_quantity || other.is_quantity {
+            return self.ascending == other.ascending;
+        }
+        is_subset(&self.ascending, &other.ascending) || is_subset(&other.ascending, &self.ascending)
+    }
 }
 
 impl<'a> Records<'a> {
@@ -54,30 +73,44 @@ impl<'a> Records<'a> {
         }
         let (Some(a), Some(b)) = (&self.known[kept], &self.known[row]) else { return false };
 
-        (is_subset(&a.values, &b.values) || is_subset(&b.values, &a.values))
+        a.values.iter().zip(&b.values).all(|(a, b)| a.agree_with(b))
             && !have_swapped_cells(&a.cells, &b.cells)
             && messages::are_alike(&a.messages, &b.messages)
+            && !have_other_words(a, b)
     }
 
     fn read(&mut self, row: usize) -> Record {
         let cells = self.table.cells(row);
-        let first = self.fold(cells[0]);
-        let mut values = Vec::new();
-        for_each_value(&first, self.whole_numbers, |number| values.push(self.id_of(number)));
-        for_each_word(&first, |word| {
+        let folded = Vec::from_iter(cells.iter().map(|cell| self.fold(cell)));
+        let messages = self.shingler.messages_of_lists(cells).to_vec();
+        let several = if cells.len() > 1 { folded.as_slice() } else { &[] };
+        Record {
+            values: folded.iter().enumerate().map(|(column, cell)| self.values_of(column, cell)).collect(),
+            words: if messages.is_empty() { words_of_short_cells(&folded) } else { Words::default() },
+            cells: several.iter().map(|cell| self.id_of_words(cell)).collect(),
+            messages,
+        }
+    }
+
+    fn values_of(&mut self, column: usize, folded: &str) -> Values {
+        let mut ascending = Vec::new();
+        let mut has_only_numbers = true;
+        for_each_word(folded, |word| {
+            has_only_numbers &= word.chars().all(is_numeric);
             if !word.contains(is_alphanumeric) {
-                values.push(self.id_of(word));
+                ascending.push(self.id_of(word));
             }
         });
-        values.sort_unstable();
-        values.dedup();
-
-        let several = if cells.len() > 1 { cells } else { &[] };
-        Record {
-            values,
-            cells: several.iter().map(|cell| self.id_of_words(cell)).collect(),
-            messages: self.shingler.messages_of_lists(cells).to_vec(),
+        // Dates, postcodes and phone numbers are often mistyped in true duplicates.
+        if column > 0 && has_only_numbers {
+            return Values::default();
         }
+
+        for_each_value(folded, self.whole_numbers, |number| ascending.push(self.id_of(number)));
+        ascending.sort_unstable();
+        ascending.dedup();
+        let begins_with_number = folded.chars().find(|&c| is_alphanumeric(c)).is_some_and(is_numeric);
+        Values { ascending, is_quantity: begins_with_number && !has_only_numbers }
     }
 
     fn fold(&self, cell: &str) -> String {
@@ -85,9 +118,9 @@ impl<'a> Records<'a> {
         fold(&if has_accents { without_accents(cell).into() } else { Cow::from(cell) })
     }
 
-    fn id_of_words(&mut self, cell: &str) -> u32 {
+    fn id_of_words(&mut self, folded: &str) -> u32 {
         let mut words = String::new();
-        for_each_word(&self.fold(cell), |word| words.extend([word, " "]));
+        for_each_word(folded, |word| words.extend([word, " "]));
         self.id_of(&words)
     }
 
@@ -101,6 +134,26 @@ impl<'a> Records<'a> {
     }
 }
 
+/// A near copy of a long text may have other words, and comparing them all would take quadratic time.
+fn words_of_short_cells(folded: &[String]) -> Words {
+    let mut words = Words::default();
+    for (column, cell) in folded.iter().enumerate() {
+        if cell.chars().nth(LONG_TEXT_CHARS).is_none() {
+            words.add_cell(column, cell);
+        }
+    }
+    words
+}
+
+fn have_other_words(a: &Record, b: &Record) -> bool {
+    if a.cells.is_empty() {
+        return a.words.differ_from(&b.words);
+    }
+    // An equal cell, such as a category, must not supply the word that another cell lacks.
+    let differs = |column: usize| a.cells[column] != b.cells[column];
+    a.words.in_columns(differs).differ_from(&b.words.in_columns(differs))
+}
+
 fn is_subset(some: &[u32], ascending: &[u32]) -> bool {
     some.iter().all(|value| ascending.binary_search(value).is_ok())
 }
@@ -108,4 +161,105 @@ fn is_subset(some: &[u32], ascending: &[u32]) -> bool {
 fn have_swapped_cells(a: &[u32], b: &[u32]) -> bool {
     let differing = || a.iter().zip(b).filter(|(a, b)| a != b);
     differing().any(|(in_a, in_b)| differing().any(|other| other == (in_b, in_a)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A bar separates the cells. The order of the rows must not matter.
+    fn are_duplicates(a: &str, b: &str) -> bool {
+        let cells = Vec::from_iter(a.split('|').chain(b.split('|')));
+        let mut records = Records::new(TextTable::new(&cells, cells.len() / 2), false, true);
+        let allows_drop = records.allow_drop(0, 1);
+        assert_eq!(records.allow_drop(1, 0), allows_drop, "{a} and {b}");
+        allows_drop
+    }
+
+    fn assert_distinct(pairs: &[(&str, &str)]) {
+        for (a, b) in pairs {
+            assert!(!are_duplicates(a, b), "{a} and {b}");
+        }
+    }
+
+    fn assert_duplicates(pairs: &[(&str, &str)]) {
+        for (a, b) in pairs {
+            assert!(are_duplicates(a, b), "{a} and {b}");
+        }
+    }
+
+    #[test]
+    fn another_quantity_keeps_a_row_in_any_cell() {
+        assert_distinct(&[
+            ("BOLOGNA|12 OZ", "BOLOGNA|16 OZ"),
+            ("BOLOGNA|12OZ", "BOLOGNA|16OZ"),
+            ("BOLOGNA|12 OZ", "BOLOGNA|12 LB"),
+            ("BOLOGNA|8 OZ", "BOLOGNA|8 1/2 OZ"),
+            ("BOLOGNA|.5 LB", "BOLOGNA|"),
+            ("BOLOGNA|$3", "BOLOGNA|$4"),
+            ("Acme|Bologna, 12 oz", "Acme|Bologna, 16 oz"),
+            ("Acme|Drill X100", "Acme|Drill X200"),
+        ]);
+    }
+
+    #[test]
+    fn the_same_quantity_or_a_mistyped_bare_number_keeps_no_row() {
+        assert_duplicates(&[
+            ("BOLOGNA|12 OZ", "Bologna|12oz."),
+            ("BOLOGNA|1.5 LB", "BOLOGNA|1,5 lb"),
+            ("Bologna 12", "Bologna"),
+            ("Ada Byron|1815-12-10|4021", "Ada Byron|1815-12-01|4012"),
+        ]);
+    }
+
+    #[test]
+    fn another_word_keeps_a_row() {
+        assert_distinct(&[
+            (
+                "Peaches, dehydrated (low-moisture), sulfured, uncooked",
+                "Apricots, dehydrated (low-moisture), sulfured, uncooked",
+            ),
+            ("Celery, with salt", "Celery, without salt"),
+            ("Chestnuts, peeled", "Chestnuts, unpeeled"),
+            ("Pork, broiled", "Pork, braised"),
+            ("Vitamin A", "Vitamin D"),
+            ("Shirt|XL", "Shirt|XXL"),
+            ("Сок яблочный", "Сок томатный"),
+            ("Cards and party supplies|Everyday cards", "Cards and party supplies|Everyday party"),
+            ("Grocery|Private|Tuna|6 oz", "Grocery|National|Tuna|6 oz"),
+            ("Amelia|Hartley|2016-04-11|14 Orchard Way", "Oliver|Hartley|2016-04-11|14 Orchard Way"),
+        ]);
+    }
+
+    #[test]
+    fn another_spelling_keeps_no_row() {
+        assert_duplicates(&[
+            ("Amelia|Hartley", "Amelai|Hartly"),
+            ("Jürgen Müller", "Jurgen Muller"),
+            ("Acme Tools Limited", "Acme Tool Ltd"),
+            ("John Smith|3 Canal Street", "Smith, J.|3 Canal St"),
+            ("Whole wheat corn bread", "Wholewheat cornbread"),
+            ("Ada|Upper Canal Street", "Ada|Upper Cana lStreet"),
+            ("Mary Ann|Evans", "Mary|Ann Evans"),
+        ]);
+    }
+
+    #[test]
+    fn an_added_word_counts_only_in_a_description() {
+        assert_distinct(&[
+            ("Ice creams, vanilla", "Ice creams, vanilla, light"),
+            ("Ham, chopped, canned", "Ham, chopped, not canned"),
+        ]);
+        assert_duplicates(&[
+            ("Acme Tools", "Acme Tools Ltd"),
+            ("Ada Byron|Kirkby in Ashfield|", "Ada Byron||writer"),
+        ]);
+    }
+
+    #[test]
+    fn the_words_of_a_long_cell_do_not_count() {
+        let long = "river stone ".repeat(LONG_TEXT_CHARS / 10);
+        assert!(are_duplicates(&format!("Spade|{long} oak"), &format!("Spade|{long} steel")));
+        assert!(!are_duplicates(&format!("Spade|{long}"), &format!("Fork|{long}")));
+    }
 }
