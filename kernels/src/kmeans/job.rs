@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::offload::{Offload, either};
-use super::predict::Predictor;
+use super::predict::{Hints, Predictor};
 use super::sparse::{SparsePoints, SparsePredictor};
 use super::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows, PointRows,
@@ -221,12 +221,12 @@ impl<'a> KMeansJob<'a> {
         self.predict_with(None)
     }
 
-    /// The bytes of [`predict`](Self::predict), sooner if most `hints` are right. They name a centroid for each row.
-    pub(crate) fn predict_from(&self, hints: &[u32]) -> Result<KMeansPrediction, KernelError> {
+    /// The bytes of [`predict`](Self::predict), sooner if most `hints` are right.
+    pub(crate) fn predict_from(&self, hints: Hints<'_>) -> Result<KMeansPrediction, KernelError> {
         self.predict_with(Some(hints))
     }
 
-    fn predict_with(&self, hints: Option<&[u32]>) -> Result<KMeansPrediction, KernelError> {
+    fn predict_with(&self, hints: Option<Hints<'_>>) -> Result<KMeansPrediction, KernelError> {
         let mut found = match (self.rows, Level::open(self.level)) {
             (KMeansRows::Dense(rows), Some(level)) => {
                 let rows = self.predictor(rows);

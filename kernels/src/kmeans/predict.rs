@@ -4,6 +4,7 @@ use rayon::prelude::*;
 
 use super::nearest::PreparedCentroids;
 use super::nearest::leading::LeadingFilter;
+use super::nearest::moved::{EarlierDistances, MovedFilter};
 use super::offload::{Search, Shape};
 use super::scores::LabelledRows;
 use super::{KMeansPrediction, PointRows};
@@ -11,6 +12,17 @@ use crate::exact::nearest::quick_squared_distance;
 use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::types::{Cancellation, DenseView, KernelError, Metric};
+
+/// Most rows skip most panels of moved centroids, so it takes this many to fill the batches.
+const MOVED_TASK_ROWS: usize = 512;
+
+/// What a caller knows about the rows. It affects only speed.
+#[derive(Clone, Copy)]
+pub(crate) struct Hints<'a> {
+    /// A likely centroid for each row.
+    pub(crate) labels: &'a [u32],
+    pub(crate) earlier: Option<&'a EarlierDistances>,
+}
 
 /// Rows and centroids, both prepared for the metric. Progress counts rows. After a cancellation the remaining results
 /// mean nothing.
@@ -30,20 +42,23 @@ impl Predictor<'_> {
         labels
     }
 
-    /// The same with the squared distances. `hints` has a likely centroid for each row.
-    pub(super) fn predict(&self, level: Level, hints: Option<&[u32]>) -> KMeansPrediction {
+    /// The same with the squared distances.
+    pub(super) fn predict(&self, level: Level, hints: Option<Hints<'_>>) -> KMeansPrediction {
         let nearest = self.prepare(level);
         let leading =
-            hints.and_then(|hints| LeadingFilter::new(&nearest, self.rows, hints, self.cancellation));
-        let len = nearest.task_rows();
+            hints.and_then(|hints| LeadingFilter::new(&nearest, self.rows, hints.labels, self.cancellation));
+        let earlier = hints.and_then(|hints| hints.earlier).filter(|_| leading.is_none());
+        let moved = earlier.map(|earlier| MovedFilter::new(&nearest, earlier));
+        let len = if moved.is_some() { MOVED_TASK_ROWS } else { nearest.task_rows() };
         let mut assignments = vec![0; self.rows.rows()];
         let mut squared_distances = vec![0.0; self.rows.rows()];
 
         let outputs = assignments.par_chunks_mut(len).zip(squared_distances.par_chunks_mut(len));
         self.for_each_task(len, outputs, |first, rows, (labels, squares)| {
-            match (&leading, hints.map(|hints| &hints[first..][..rows.rows()])) {
-                (Some(leading), Some(hints)) => leading.label(rows, hints, labels),
-                (_, hints) => nearest.label(rows, hints, labels),
+            match (&leading, &moved, hints.map(|hints| &hints.labels[first..][..rows.rows()])) {
+                (Some(leading), _, Some(hints)) => leading.label(rows, hints, labels),
+                (_, Some(moved), Some(hints)) => moved.label(first, rows, hints, labels),
+                (_, _, hints) => nearest.label(rows, hints, labels),
             }
             LabelledRows { rows, centroids: self.centroids, labels }.squared_distances(level, squares);
         });

@@ -96,5 +96,5 @@ fn hints_change_no_prediction() {
     let expected = job.predict().unwrap();
     let mut hints = expected.assignments.clone();
     hints[500..].reverse();
-    assert_eq!(job.predict_from(&hints).unwrap(), expected);
+    assert_eq!(job.predict_from(super::predict::Hints { labels: &hints, earlier: None }).unwrap(), expected);
 }

@@ -26,6 +26,12 @@ impl Centroids {
         (0..self.len() as u32).collect()
     }
 
+    /// The greatest length of a centroid.
+    pub(super) fn longest(&self) -> f64 {
+        let squares = (0..self.len() as u32).map(|id| self.codes.terms(id).square);
+        f64::from(squares.fold(0.0, f32::max)).sqrt()
+    }
+
     pub(super) fn slot(&mut self, id: usize) -> Slot<'_> {
         let stride = self.codes.stride;
         Slot { words: &mut self.codes.words[id * stride..][..stride], size: &mut self.sizes[id] }

@@ -1,7 +1,10 @@
 //! The round in which every point is compared with all centroids, and the probe that shows whether it is needed.
 
+use std::sync::OnceLock;
+
 use rayon::prelude::*;
 
+use super::bounds::RoundBounds;
 use super::centroids::Centroids;
 use super::cluster::{Cluster, Move, clusters_per_task};
 use super::leading::{LeadingScan, MemberLists};
@@ -21,6 +24,8 @@ pub(super) struct FullRound<'a> {
     points: &'a CodedPoints<'a>,
     centroids: &'a Centroids,
     lists: Vec<Candidates>,
+    /// Those of the points that have been compared with all lists.
+    bounds: OnceLock<Option<RoundBounds>>,
 }
 
 impl<'a> FullRound<'a> {
@@ -31,7 +36,16 @@ impl<'a> FullRound<'a> {
             candidates
         };
         let ids = centroids.ids();
-        Self { points, centroids, lists: ids.par_chunks(MAX_CANDIDATES).map(list).collect() }
+        Self {
+            points,
+            centroids,
+            lists: ids.par_chunks(MAX_CANDIDATES).map(list).collect(),
+            bounds: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn into_bounds(self) -> Option<RoundBounds> {
+        self.bounds.into_inner().flatten()
     }
 
     /// Whether evenly spaced points cost much less among all centroids than with the two that they know.
@@ -90,6 +104,9 @@ impl<'a> FullRound<'a> {
 
     fn reassign_on_cpu(&self, clusters: &mut [Cluster]) -> Vec<Vec<Move>> {
         let leading = LeadingScan::new(self.points, self.centroids, MemberLists::of(clusters).view());
+        if leading.is_none() {
+            self.bounds.get_or_init(|| RoundBounds::new(self.points, self.centroids));
+        }
         let task = |clusters: &mut [Cluster]| {
             // Together, small clusters fill whole panels.
             let members = MemberLists::of(clusters);
@@ -120,7 +137,8 @@ impl<'a> FullRound<'a> {
         );
         blocks.into_par_iter().for_each_init(Scanner::default, |scanner, (members, labels, choices)| {
             self.points.codes.prefetch(members);
-            for (first, list) in (0..).step_by(MAX_CANDIDATES).zip(&self.lists) {
+            for (number, list) in self.lists.iter().enumerate() {
+                let first = (number * MAX_CANDIDATES) as u32;
                 if self.points.cancellation.is_cancelled() {
                     return;
                 }
@@ -128,8 +146,13 @@ impl<'a> FullRound<'a> {
                 // The centroids of other lists get positions beyond the end of this one.
                 let own = Vec::from_iter(labels.iter().map(|label| label.wrapping_sub(first)));
                 let batch = Batch { points: members, own: &own, next: None };
-                for (choice, &mut found) in choices.iter_mut().zip(scanner.scan(self.points, batch, list)) {
-                    choice.merge(found);
+                for (at, &mut found) in scanner.scan(self.points, batch, list).iter_mut().enumerate() {
+                    choices[at].merge(found);
+                    if let Some(Some(bounds)) = self.bounds.get()
+                        && own[at] as usize >= MAX_CANDIDATES
+                    {
+                        bounds.record(self.points, members[at], number, found.best.cost);
+                    }
                 }
             }
         });

@@ -147,8 +147,7 @@ pub(super) struct ListScan<'a> {
 
 impl<'a> ListScan<'a> {
     pub(super) fn new(points: &'a CodedPoints<'a>, centroids: &'a Centroids) -> Self {
-        let squares = centroids.ids().into_iter().map(|id| centroids.codes.terms(id).square);
-        Self { points, centroids, longest: f64::from(squares.fold(0.0, f32::max)).sqrt() }
+        Self { points, centroids, longest: centroids.longest() }
     }
 
     /// At least 1 / f.

@@ -9,11 +9,13 @@
 //! 5. If a probe shows that the shortlists miss much, one [`full_round`] compares every point with all centroids.
 //!    Their [`leading`] coordinates may rule out most of them first, or an accelerator finds the [`nearest_first`].
 //! 6. The [`means`] of the original rows become the codebook. They also show whether the codes were fine enough.
+//! 7. Each row gets its nearest centroid, among those that the [`bounds`] of the full round do not rule out.
 //!
 //! # The same bytes everywhere
 //! The codes are [canonical](crate::coding::canonical), random choices are hashes, and every [`sum`] is made by one
 //! thread in a fixed order. No rule looks at the level, the number of threads or a clock.
 
+mod bounds;
 mod centroids;
 mod cluster;
 mod divide;
@@ -34,10 +36,13 @@ mod tree;
 
 pub use options::{LloydReason, LocalKMeans, LocalKMeansOptions};
 
+use self::bounds::RoundBounds;
 use self::points::{CodedPoints, Points};
 use self::training::{ROUNDS, Schedule};
 use super::fit::weight_of;
+use super::nearest::moved::EarlierDistances;
 use super::offload::Offload;
+use super::predict::Hints;
 use super::{KMeans, KMeansFitOptions, KMeansJob};
 use crate::coding::canonical::Codes;
 use crate::platform::cpu_level::CpuLevel;
@@ -94,16 +99,16 @@ impl LocalJob<'_> {
 
         let schedule = self.begin_progress();
         let run = |run| self.run(&points, schedule, Seed::new(seed).part(run));
-        let mut best = run(0)?;
+        let (mut best, mut earlier) = run(0)?;
         for number in 1..runs {
             let other = run(number)?;
-            if other.inertia < best.inertia {
-                best = other;
+            if other.0.inertia < best.inertia {
+                (best, earlier) = other;
             }
         }
 
         if self.local.exact_labels {
-            self.label_exactly(&mut best)?;
+            self.label_exactly(&mut best, earlier.as_ref())?;
         } else {
             self.label_other_rows(&points, &mut best)?;
         }
@@ -112,7 +117,8 @@ impl LocalJob<'_> {
 
     fn working_bytes(&self, rows: usize) -> usize {
         let dim = self.rows.dim();
-        let of_rows = rows * (Codes::row_bytes(dim) + BYTES_PER_ROW);
+        let of_rows =
+            rows * (Codes::row_bytes(dim) + RoundBounds::row_bytes(self.options.k, dim) + BYTES_PER_ROW);
         of_rows + self.options.k * (BYTES_PER_CENTROID + dim * BYTES_PER_CENTROID_VALUE)
     }
 
@@ -129,7 +135,12 @@ impl LocalJob<'_> {
     }
 
     /// One training, with the method's own labels. Rows that are not points get the label 0.
-    fn run(&self, points: &Points<'_>, schedule: Schedule, seed: Seed) -> Result<KMeans, Stopped> {
+    fn run(
+        &self,
+        points: &Points<'_>,
+        schedule: Schedule,
+        seed: Seed,
+    ) -> Result<(KMeans, Option<EarlierDistances>), Stopped> {
         let KMeansFitOptions { k, metric, .. } = *self.options;
         let coded = CodedPoints::new(points, self.cancellation)?;
         self.cancellation.advance(schedule.round_units);
@@ -152,17 +163,25 @@ impl LocalJob<'_> {
             assignments[row as usize] = label;
         }
         let codebook = Codebook::new(metric, k, self.rows.dim(), means.centroids)?;
-        Ok(KMeans {
-            codebook,
-            assignments,
-            iterations: trained.rounds,
-            inertia,
-            converged: trained.converged,
-        })
+        let earlier = trained.bounds.map(|bounds| bounds.moved_to(codebook.view(), points.scale));
+        Ok((
+            KMeans {
+                codebook,
+                assignments,
+                iterations: trained.rounds,
+                inertia,
+                converged: trained.converged,
+            },
+            earlier,
+        ))
     }
 
     /// Gives every row its nearest centroid.
-    fn label_exactly(&self, trained: &mut KMeans) -> Result<(), KernelError> {
+    fn label_exactly(
+        &self,
+        trained: &mut KMeans,
+        earlier: Option<&EarlierDistances>,
+    ) -> Result<(), KernelError> {
         let book = &trained.codebook;
         let job = KMeansJob::new(
             self.level,
@@ -171,7 +190,8 @@ impl LocalJob<'_> {
             book.metric(),
             Some(book.view()),
         )?;
-        let found = job.offering_to(self.offload).predict_from(&trained.assignments)?;
+        let found =
+            job.offering_to(self.offload).predict_from(Hints { labels: &trained.assignments, earlier })?;
 
         trained.inertia = self.inertia_of(0..self.rows.rows(), &found.squared_distances);
         trained.assignments = found.assignments;

@@ -149,6 +149,15 @@ impl<'a> CodedPoints<'a> {
         self.points.rows.len()
     }
 
+    /// The rows of the table, of which some may be no points.
+    pub(super) fn table_rows(&self) -> usize {
+        self.points.table.rows()
+    }
+
+    pub(super) fn row(&self, point: u32) -> usize {
+        self.points.rows[point as usize] as usize
+    }
+
     pub(super) const fn dim(&self) -> usize {
         self.codes.dim
     }

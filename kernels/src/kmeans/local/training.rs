@@ -2,6 +2,7 @@
 
 use rayon::prelude::*;
 
+use super::bounds::RoundBounds;
 use super::centroids::Centroids;
 use super::cluster::{Cluster, Move, deliver};
 use super::full_round::FullRound;
@@ -40,6 +41,7 @@ pub(super) struct Trained {
     pub(super) noise: Vec<f64>,
     pub(super) rounds: usize,
     pub(super) converged: bool,
+    pub(super) bounds: Option<RoundBounds>,
 }
 
 pub(super) fn train(
@@ -65,6 +67,7 @@ pub(super) fn train(
         inertia: f64::INFINITY,
         has_gained_much: false,
         converged: false,
+        bounds: None,
     };
     while training.round < training.rounds {
         training.run_round(seed.part(1 + training.round))?;
@@ -87,6 +90,7 @@ struct Training<'a> {
     /// By the swaps of the latest round.
     has_gained_much: bool,
     converged: bool,
+    bounds: Option<RoundBounds>,
 }
 
 impl Training<'_> {
@@ -148,7 +152,9 @@ impl Training<'_> {
             let full_round = FullRound::new(self.points, &self.centroids);
             if full_round.is_needed(&self.clusters) {
                 self.schedule.full_round = false;
-                return full_round.reassign(&mut self.clusters, self.offload);
+                let moves = full_round.reassign(&mut self.clusters, self.offload);
+                self.bounds = full_round.into_bounds();
+                return moves;
             }
         }
         shortlist::reassign(self.points, &mut self.clusters, &self.centroids, &self.pools, self.round)
@@ -165,6 +171,6 @@ impl Training<'_> {
         let noise_of =
             |cluster: &Cluster| cluster.members.iter().map(|&point| self.points.noise(point)).sum();
         let noise = self.clusters.par_iter().map(noise_of).collect();
-        Trained { labels, noise, rounds: self.rounds, converged: self.converged }
+        Trained { labels, noise, rounds: self.rounds, converged: self.converged, bounds: self.bounds }
     }
 }

@@ -46,13 +46,10 @@ pub(super) fn label(
         }
     }
 
-    for (row, out) in out.iter_mut().enumerate() {
-        scan.shortlists[row].retain_within(scan.reaches[row]);
-        *out = scan.best_candidate(row);
-    }
+    scan.finish(out);
 }
 
-/// The centroids that were within a row's reach when they were met, ascending.
+/// The centroids that were within a row's reach when they were met.
 #[derive(Clone, Default)]
 struct Shortlist {
     len: usize,
@@ -83,9 +80,11 @@ impl Shortlist {
 }
 
 /// What is known of the rows of one task.
-struct Scan<'a> {
+pub(super) struct Scan<'a> {
     nearest: &'a PreparedCentroids<'a>,
     panels: &'a Panels,
+    /// The centroid at each position of the panels, unless they are in their own order.
+    order: Option<&'a [u32]>,
     rows: DenseView<'a>,
     coded: CodedRows,
     reaches: Vec<f32>,
@@ -94,7 +93,7 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn new(
+    pub(super) fn new(
         nearest: &'a PreparedCentroids<'a>,
         panels: &'a Panels,
         rows: DenseView<'a>,
@@ -111,30 +110,47 @@ impl<'a> Scan<'a> {
         }
 
         let shortlists = vec![Shortlist::default(); rows.rows()];
-        Self { nearest, panels, rows, coded, reaches, shortlists, scratch: Vec::new() }
+        Self { nearest, panels, order: None, rows, coded, reaches, shortlists, scratch: Vec::new() }
     }
 
-    /// Compares a batch of consecutive rows with the panels of a block.
+    pub(super) fn in_order(self, order: &'a [u32]) -> Self {
+        Self { order: Some(order), ..self }
+    }
+
+    /// In the units of the frame. A row that is left to the general search has NaN.
+    pub(super) fn squared_reaches(&self) -> &[f32] {
+        &self.reaches
+    }
+
+    /// Writes the nearest centroid of each row, or [`UNDECIDED`].
+    pub(super) fn finish(mut self, out: &mut [u32]) {
+        for (row, out) in out.iter_mut().enumerate() {
+            self.shortlists[row].retain_within(self.reaches[row]);
+            *out = self.best_candidate(row);
+        }
+    }
+
+    /// Compares a batch of rows with the panels of a block.
     #[inline(always)]
-    fn scan_block(
+    pub(super) fn scan_block(
         &mut self,
         simd: impl FloatSimd,
         multiplier: &mut Multiplier<'_>,
         batch: &[u32],
         block: &Range<usize>,
     ) {
-        let first = batch[0] as usize;
-        if self.reaches[first..][..batch.len()].iter().all(|reach| reach.is_nan()) {
+        let row_at = |at: usize| batch[at.min(batch.len() - 1)] as usize;
+        let terms: [Terms; BATCH] = std::array::from_fn(|at| self.coded.terms[row_at(at)]);
+        let mut reaches: [f32; BATCH] = std::array::from_fn(|at| self.reaches[row_at(at)]);
+        if reaches.iter().all(|reach| reach.is_nan()) {
             return;
         }
 
         for panel in block.clone() {
             let dots = multiplier.times(&self.coded, batch, panel, block);
-            let lanes = self.panels.terms[panel];
-            for at in
-                bits(rows_in_reach(simd, lanes, &self.coded.terms[first..], dots, &self.reaches[first..]))
-            {
-                self.admit(simd, first + at, panel, &dots[at]);
+            for at in bits(rows_in_reach(simd, self.panels.terms[panel], &terms, dots, &reaches)) {
+                self.admit(simd, row_at(at), panel, &dots[at]);
+                reaches[at] = self.reaches[row_at(at)];
             }
         }
     }
@@ -151,7 +167,8 @@ impl<'a> Scan<'a> {
 
         let shortlist = &mut self.shortlists[row];
         for lane in bits(simd.load(&lower).at_most(simd.splat(reach))) {
-            shortlist.push((panel * PANEL + lane) as u32, lower[lane]);
+            let position = panel * PANEL + lane;
+            shortlist.push(self.order.map_or(position as u32, |order| order[position]), lower[lane]);
         }
         if shortlist.len > CAPACITY - PANEL {
             self.make_space(row, (panel + 1) * PANEL);
@@ -181,10 +198,12 @@ impl<'a> Scan<'a> {
         self.shortlists[row].push(best, lower);
     }
 
-    /// The nearest centroid of a row's shortlist, or [`UNDECIDED`] if that is empty.
+    /// The nearest centroid of a row's shortlist, or [`UNDECIDED`] if that is empty. Its bounds then mean nothing.
     fn best_candidate(&mut self, row: usize) -> u32 {
         let cpu = Cpu::of(self.nearest.level);
-        let shortlist = &self.shortlists[row];
+        let shortlist = &mut self.shortlists[row];
+        // Ties go to the first candidate.
+        shortlist.ids[..shortlist.len].sort_unstable();
         match &shortlist.ids[..shortlist.len] {
             [] => UNDECIDED,
             &[only] => only,

@@ -5,12 +5,13 @@
 //! 2. Bounds in f32 and then exact arithmetic decide among a few candidates.
 //! 3. The rows for which a filter fails go to the [general search](crate::dense::search).
 //!
-//! With hints and thousands of centroids, [`leading`] may replace the first step. [`single`] is the filter for a caller
-//! that has one row at a time.
+//! With hints and thousands of centroids, [`leading`] or [`moved`] may replace the first step. [`single`] is the filter for a
+//! caller that has one row at a time.
 
 mod blocked;
 pub(super) mod costs;
 pub(super) mod leading;
+pub(super) mod moved;
 pub(super) mod narrow;
 pub(crate) mod single;
 #[cfg(test)]
@@ -82,10 +83,14 @@ impl CentroidFilter {
             return Some(Self::Narrow(FloatCentroids::new(frame, centroids.iter())));
         }
 
-        let mut panels = Panels::new(level, frame, centroids, Cancellation::NONE);
-        panels.add_tiles(level);
-        Some(Self::Wide(panels))
+        Some(Self::Wide(panels_of(level, frame, centroids)))
     }
+}
+
+fn panels_of(level: Level, frame: &Frame, centroids: DenseView<'_>) -> Panels {
+    let mut panels = Panels::new(level, frame, centroids, Cancellation::NONE);
+    panels.add_tiles(level);
+    panels
 }
 
 impl<'a> PreparedCentroids<'a> {
