@@ -141,3 +141,37 @@ def test_an_estimator_that_a_release_pickled_gets_the_new_defaults() -> None:
     released_centers = model.cluster_centers_
     for estimator in clone(model), model:
         assert np.array_equal(estimator.fit(rows).cluster_centers_, released_centers)
+
+
+def test_the_shape_alone_chooses_the_method_in_python_and_in_the_command(tmp_path):
+    def labels(rows, k, **options):
+        return tc.kmeans(rows, k, max_iter=2, **options).labels.tolist()
+
+    large = np.random.default_rng(0).normal(size=(8_000, 128)).astype(np.float32)
+    assert labels(large, 1_000) == labels(large, 1_000, method="local")
+    lloyds = labels(large, 1_000, method="lloyd")
+    assert labels(large, 1_000, tol=1e-4) == labels(large, 1_000, init="k-means++") == lloyds != labels(large, 1_000)
+    assert labels(ROWS, K) == labels(ROWS, K, method="lloyd")
+
+    for rows, k in ((large, 1_000), (ROWS, K)):
+        np.save(tmp_path / "rows.npy", rows)
+        command(tmp_path, f"kmeans rows.npy -k {k} --max-rounds 2 --out clusters.csv")
+        clusters = np.loadtxt(tmp_path / "clusters.csv", delimiter=",", skiprows=1)[:, 1]
+        assert clusters.tolist() == labels(rows, k)
+
+
+def test_a_large_job_that_suits_only_lloyds_method_gets_no_warning():
+    rows = np.random.default_rng(0).normal(size=(130_000, 8)).astype(np.float32)
+    assert tc.kmeans(rows, 1_000, max_iter=1).inertia == tc.kmeans(rows, 1_000, max_iter=1, method="lloyd").inertia
+
+
+@pytest.mark.parametrize(("metric", "scale"), [("l2", 1e-3), ("l2", 1e6), ("cosine", 1)])
+def test_labels_that_reuse_the_full_round_are_the_nearest_centres(metric, scale):
+    rng = np.random.default_rng(0)
+    rows = (
+        scale * (rng.normal(size=(2_500, 48))[rng.integers(2_500, size=10_000)] + rng.normal(3, 0.6, (10_000, 48)))
+    ).astype(np.float32)
+    options = {"metric": metric, "weights": rng.integers(0, 3, len(rows))}
+    fitted = tc.kmeans(rows, 2_100, method="local", **options)
+    assert fitted.inertia != tc.kmeans(rows, 2_100, method="local", full_round=False, **options).inertia
+    assert np.array_equal(fitted.labels, tc.kmeans(rows, 2_100, init=fitted.centers, max_iter=0, **options).labels)

@@ -28,6 +28,7 @@ mod frontend;
 mod groups;
 mod kmeans;
 mod metric;
+mod pace;
 mod pairs;
 mod recall;
 pub mod report;
@@ -48,10 +49,13 @@ pub use duplicates::{
 pub use fixed_point::coarse_column;
 pub use frontend::{Frontend, SearchStages};
 pub use groups::{Linkage, LongTexts, groups};
-pub use kmeans::{Clustering, GivenClustering, kmeans, kmeans_as_given};
+pub use kmeans::{
+    Clustering, DEFAULT_KMEANS_TOLERANCE, GivenClustering, kmeans, kmeans_as_given, prefers_local_kmeans,
+};
 pub use metric::RowMetric;
 #[doc(hidden)]
 pub use metric::why_metric_is_needed;
+pub use pace::Pace;
 pub use pairs::{Links, PairOptions, pairs};
 pub use recall::{RecallReport, WhyExact};
 pub use rows::{Block, RowsView, Tables, UnmatchedKeys, blocks, select_sparse};

@@ -47,14 +47,14 @@ def kmeans(
     *,
     metric: str = "l2",
     weights: ArrayLike | None = None,
-    method: str = "lloyd",
-    init: str | Matrix = "k-means++",
+    method: str | None = None,
+    init: str | Matrix | None = None,
     n_init: int = 1,
     max_iter: int = 300,
-    tol: float = 1e-4,
+    tol: float | None = None,
     full_round: bool = True,
     exact_labels: bool = True,
-    seed: int = 0,
+    seed: int = 42,
     threads: int | None = None,
     device: str = "auto",
     progress: Progress = False,
@@ -67,13 +67,15 @@ def kmeans(
         metric: ``l2``, or ``cosine`` to cluster the rows' directions.
         weights: A weight of at least 0 for each row.
         method: ``lloyd``, or ``local``, which compares each row only with nearby centres and is much faster for a
-            large `k`. It usually runs 12 iterations, on the CPU, and uses neither `init` nor `tol`. Where it does not
-            suit the rows, Lloyd's algorithm runs instead, with a warning.
-        init: ``k-means++``, ``sampled`` (k-means++ on 16 rows for each centre, which is faster), ``random``, or the
-            `k` first centres.
+            large `k`. That usually runs 12 iterations, and uses neither `init` nor `tol`. Where it does not suit the
+            rows, Lloyd's algorithm runs instead. By default it is ``local`` if rows times columns times `k` is at least a
+            billion and the call gives neither `init` nor `tol`.
+        init: ``k-means++`` (the default), ``sampled`` (k-means++ on 16 rows for each centre, which is faster),
+            ``random``, or the `k` first centres.
         n_init: Runs from different first centres. The one with the least inertia is returned.
         max_iter: The most iterations of each run.
-        tol: A run ends once the centres' squared movement is at most this share of the columns' mean variance.
+        tol: A run ends once the centres' squared movement is at most this share of the columns' mean variance; by
+            default 0.0001.
         full_round: Lets the local method compare all rows with all centres once, if a sample shows the need.
         exact_labels: If false, the local method returns its own labels and their inertia, which saves most of its time
             at a large `k`. The centres are the same.
@@ -90,22 +92,28 @@ def kmeans(
     metric = check_metric(metric, METRICS)
     rows = as_rows("X", X, narrow=True, wide=metric == "l2")
     k = check_k(k, rows.rows)
+    max_iter = integer("max_iter", max_iter, 0)
+    if method is None:
+        is_local = init is None and tol is None and _native.kmeans_prefers_local(rows.rows, rows.dim, k, max_iter)
+    else:
+        is_local = choice("method", method, METHODS) == "local"
+    init = "k-means++" if init is None else init
     centers = given_centers(init, X, (k, rows.dim))
     options = {
         "k": k,
         "metric": metric,
-        "is_local": choice("method", method, METHODS) == "local",
+        "is_local": is_local,
         "init": choice("init", init, ("k-means++", "random", "sampled")) if centers is None else "",
         "centers": centers,
         "weights": None if weights is None else check_weights(weights, rows.rows),
         "n_init": integer("n_init", n_init, 1),
-        "max_iter": integer("max_iter", max_iter, 0),
+        "max_iter": max_iter,
         "tol": check_tolerance(tol),
         "full_round": _boolean("full_round", full_round),
         "exact_labels": _boolean("exact_labels", exact_labels),
         "seed": integer("seed", seed, 0, MAX_SEED),
     }
-    if options["is_local"]:
+    if is_local:
         warn_of_random_access(rows)
 
     with reporting(progress, "kmeans") as report:
@@ -113,7 +121,7 @@ def kmeans(
         values, labels, inertia, iterations, converged, lloyd_reason = fitted
         if not len(values):
             raise ValueError(NO_DIRECTIONS)
-    if lloyd_reason is not None:
+    if method == "local" and lloyd_reason is not None:
         warn(f"method: Lloyd's algorithm ran instead of 'local', because {lloyd_reason}")
     return KMeansResult(values.reshape(-1, rows.dim), labels, inertia, iterations, converged)
 
@@ -125,7 +133,9 @@ def check_k(k: int, rows: int) -> int:
     return k
 
 
-def check_tolerance(tol: float) -> float:
+def check_tolerance(tol: float | None) -> float:
+    if tol is None:
+        return _native.KMEANS_TOLERANCE
     tolerance = float(decimal_text("tol", tol))
     if tolerance < 0:
         raise ValueError(f"tol: got {tol}, expected at least 0")

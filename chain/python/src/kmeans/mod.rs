@@ -14,6 +14,8 @@ use crate::rows::{PyRows, Rows, Table};
 pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(kmeans, module)?)?;
     module.add_function(wrap_pyfunction!(kmeans_labels, module)?)?;
+    module.add_function(wrap_pyfunction!(kmeans_prefers_local, module)?)?;
+    module.add("KMEANS_TOLERANCE", tasks::DEFAULT_KMEANS_TOLERANCE)?;
     module.add_function(wrap_pyfunction!(partitioned::kmeans_add, module)?)?;
     module.add_function(wrap_pyfunction!(partitioned::kmeans_deviations, module)?)?;
     module.add_function(wrap_pyfunction!(partitioned::kmeans_run_seeds, module)?)?;
@@ -111,6 +113,11 @@ fn kmeans<'py>(
     let labels: Vec<i64> = fitted.assignments.iter().map(|&label| label.into()).collect();
     let reason = lloyd.map(|reason| reason.to_string());
     Ok((centers, labels.into_pyarray(py), fitted.inertia, fitted.iterations, fitted.converged, reason))
+}
+
+#[pyfunction]
+const fn kmeans_prefers_local(rows: usize, dim: usize, k: usize, max_iter: usize) -> bool {
+    tasks::prefers_local_kmeans(rows, dim, k, max_iter)
 }
 
 /// The nearest centre of each row.

@@ -1,8 +1,5 @@
 //! `kmeans --method`. The Python package's tests compare the command's clusters with the function's.
 
-use std::io::{BufRead, BufReader};
-use std::process::Stdio;
-
 use crate::workdir::Workdir;
 
 /// A folder with `rows.npy`.
@@ -55,22 +52,11 @@ fn lloyds_method_takes_over_with_one_warning() {
 #[test]
 fn flags_that_would_have_no_effect_are_refused() {
     let dir = with_rows::<4>(10);
-    dir.fails("kmeans rows.npy -k 2 --no-full-round", 2, "--no-full-round needs --method local");
+    dir.fails(
+        "kmeans rows.npy -k 2 --init random --no-full-round",
+        2,
+        "--no-full-round needs --method local",
+    );
     dir.fails("kmeans rows.npy -k 2 --method lloyd --no-exact-labels", 2, "needs --method local");
     dir.fails("kmeans rows.npy --predict rows.npy --method local", 2, "cannot be used with");
-}
-
-#[test]
-fn the_local_method_is_suggested_before_a_long_run_only() {
-    let dir = with_rows::<32>(300);
-    let (_, stderr) = dir.ok("kmeans rows.npy -k 256");
-    assert!(!stderr.contains("--method"), "{stderr}");
-
-    let mut child =
-        dir.command("kmeans rows.npy -k 256 --runs 21000").stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-    let is_suggested = lines.any(|line| line.unwrap().contains("--method local"));
-    child.kill().unwrap();
-    assert!(!child.wait().unwrap().success(), "the run had already ended");
-    assert!(is_suggested);
 }

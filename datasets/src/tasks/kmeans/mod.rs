@@ -11,6 +11,18 @@ use tensor_kernels::{
 pub use self::given::{GivenClustering, kmeans_as_given};
 use super::task::with_memory_budget;
 
+/// The tolerance of a call that names none.
+pub const DEFAULT_KMEANS_TOLERANCE: f64 = 1e-4;
+/// With fewer multiply-adds in a round, Lloyd's method converges within about half a second.
+const MIN_LOCAL_ROUND: usize = 1_000_000_000;
+
+/// Whether a call takes the local method if it names no method, no start and no tolerance. Only the shape counts, so the
+/// choice is the same on every machine. Rows that do not suit that method still get Lloyd's.
+#[must_use]
+pub const fn prefers_local_kmeans(rows: usize, dim: usize, k: usize, max_rounds: usize) -> bool {
+    max_rounds > 0 && rows.saturating_mul(dim).saturating_mul(k) >= MIN_LOCAL_ROUND
+}
+
 /// The result of [`kmeans`].
 #[derive(Debug)]
 pub struct Clustering {

@@ -21,31 +21,31 @@ pub struct KMeansArgs {
     /// How to compare rows [default: l2, or cosine with --text and --sets].
     #[arg(long)]
     pub(super) metric: Option<KMeansMetric>,
-    /// How to train [default: lloyd].
+    /// How to train [default: local for a large job without --init or --tolerance, or else lloyd].
     #[arg(long, conflicts_with = "predict")]
     pub(super) method: Option<Method>,
-    /// With --method local, never compare all rows with all centroids in training.
+    /// With the local method, never compare all rows with all centroids in training.
     #[arg(long)]
     pub(super) no_full_round: bool,
-    /// With --method local, skip the final search for each row's nearest centroid.
+    /// With the local method, skip the final search for each row's nearest centroid.
     #[arg(long)]
     pub(super) no_exact_labels: bool,
-    /// Seed of the k-means++ initialisation.
+    /// Seed of all random choices.
     #[arg(long, value_name = "N", default_value_t = KMeansOptions::default().seed)]
     pub(super) seed: u64,
     /// Stop after this many rounds, even if the clusters still change.
     #[arg(long, value_name = "N", default_value_t = 300)]
     pub(super) max_rounds: usize,
-    /// Stop once a round moves the centroids this little, relative to the variance.
-    #[arg(long, value_name = "X", default_value_t = 0.0, value_parser = tolerance)]
-    pub(super) tolerance: f64,
+    /// Stop Lloyd's method once a round moves the centroids this little, relative to the variance [default: 0.0001].
+    #[arg(long, value_name = "X", value_parser = tolerance)]
+    pub(super) tolerance: Option<f64>,
     /// Run this many times from different centroids, and keep the least inertia.
     #[arg(long, value_name = "N", default_value = "1", value_parser = crate::format::positive)]
     #[arg(conflicts_with = "given")]
     pub(super) runs: NonZeroUsize,
-    /// How to choose the first centroids.
-    #[arg(long, value_name = "METHOD", default_value = "k-means++", conflicts_with = "given")]
-    pub(super) init: Init,
+    /// How Lloyd's method chooses the first centroids [default: k-means++].
+    #[arg(long, value_name = "METHOD", conflicts_with = "given")]
+    pub(super) init: Option<Init>,
     /// Start from the centroids in this file.
     #[arg(long, value_name = "FILE", group = "given", conflicts_with = "words")]
     pub(super) start: Option<PathBuf>,
@@ -77,8 +77,10 @@ impl KMeansArgs {
         self.start.as_deref().or(self.predict.as_deref())
     }
 
-    pub(super) fn wants_local(&self) -> bool {
-        self.method == Some(Method::Local)
+    /// The method that the flags name or imply. Without one, the shape decides.
+    pub(super) fn named_method(&self) -> Option<Method> {
+        let is_for_lloyd = self.init.is_some() || self.tolerance.is_some() || self.given().is_some();
+        self.method.or(is_for_lloyd.then_some(Method::Lloyd))
     }
 
     /// The parser cannot make a flag require a certain value of another.
@@ -86,7 +88,7 @@ impl KMeansArgs {
         for (flag, is_set) in
             [("--no-full-round", self.no_full_round), ("--no-exact-labels", self.no_exact_labels)]
         {
-            if is_set && !self.wants_local() {
+            if is_set && self.named_method() == Some(Method::Lloyd) {
                 return Err(Failure::new(Exit::Usage, format!("{flag} needs --method local")));
             }
         }

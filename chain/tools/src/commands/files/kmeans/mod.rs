@@ -40,7 +40,7 @@ struct Summary {
     metric: KMeansMetric,
     /// The method that ran.
     method: Method,
-    /// Why that is Lloyd's in spite of `--method local`.
+    /// Why that is Lloyd's although the flags or the shape chose the local one.
     #[serde(skip_serializing_if = "Option::is_none")]
     lloyd_reason: Option<String>,
     exact_labels: bool,
@@ -118,12 +118,9 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let side = Side { column: 0, names: ["id", "text"], input: &input };
     let mut results = Results::new(config, out, &COLUMNS[..columns], &[side], &args.keep)?;
 
-    if args.method == Some(Method::Local) {
-        input.warn_of_random_access(config);
-    }
     let rows = rows_of(&input)?;
     let training = Training { config, args, input: &input, rows, metric: metric.into() };
-    let Trained { clustering, given_centroids, distances } = training.run(&kernels)?;
+    let Trained { clustering, given_centroids, distances, method } = training.run(&kernels)?;
     let Clustering { kmeans, lloyd, .. } = clustering;
 
     let KMeans { codebook, assignments, iterations: rounds, inertia, converged } = kmeans;
@@ -159,12 +156,11 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
         results.push(&[integer(row), integer(cluster), Cell::Float(distances[row]), name][..columns])?;
     }
 
-    let is_local = args.wants_local() && lloyd.is_none();
     let summary = Summary {
         metric,
-        method: if is_local { Method::Local } else { Method::Lloyd },
+        method,
         lloyd_reason: lloyd.map(|reason| reason.to_string()),
-        exact_labels: !(is_local && args.no_exact_labels),
+        exact_labels: !(method == Method::Local && args.no_exact_labels),
         seed: args.seed,
         clusters: codebook.len(),
         sizes,

@@ -1,4 +1,4 @@
-//! Turns the flags into a call of the task, and says which method suits the rows.
+//! Turns the flags into a call of the task.
 
 use std::num::NonZeroUsize;
 
@@ -17,13 +17,6 @@ use crate::format::counted;
 use crate::notice;
 use crate::progress::Progress;
 
-/// From this many multiply-adds in a round on, Lloyd's method takes about a minute of CPU time to converge.
-const LONG_ROUND: usize = 50_000_000_000;
-/// With fewer rounds, the user has already traded quality for time.
-const MIN_ROUNDS_TO_SUGGEST: usize = 5;
-/// The local method compares a row with 64 centroids, so it gains little unless there are many more.
-const MIN_K_TO_SUGGEST: usize = 256;
-
 pub(super) struct Training<'a> {
     pub(super) config: &'a Config,
     pub(super) args: &'a KMeansArgs,
@@ -37,6 +30,8 @@ pub(super) struct Trained {
     /// The centroids, where f32 would not hold them.
     pub(super) given_centroids: Option<Vec<f64>>,
     pub(super) distances: Vec<f64>,
+    /// The method that ran.
+    pub(super) method: Method,
 }
 
 impl Training<'_> {
@@ -50,14 +45,23 @@ impl Training<'_> {
             args.weights.as_deref().map(|path| centroids::read_weights(config, path, input)).transpose()?;
         let options = self.options(given.as_ref().map(|(rounded, _)| rounded), weights.as_deref())?;
 
+        let is_local = match args.named_method() {
+            Some(method) => method == Method::Local,
+            None => tasks::prefers_local_kmeans(
+                self.rows.rows(),
+                self.rows.dim(),
+                options.k,
+                options.max_iterations,
+            ),
+        };
         // Lloyd's method can take hours, so what the shape decides is said before it starts.
         let foreseen = LloydReason::of_shape(self.rows, &options);
-        match (args.method, foreseen) {
-            (Some(Method::Local), Some(reason)) => self.warn_of_lloyd(reason),
-            (None, None) => self.suggest_local_if_long(&options),
-            _ => {}
+        match foreseen {
+            Some(reason) => self.warn_of_lloyd(reason),
+            None if is_local => input.warn_of_random_access(config),
+            None => {}
         }
-        let trained = self.call(kernels, &options, given.as_ref().map(|(_, rows)| rows.into()))?;
+        let trained = self.call(kernels, &options, is_local, given.as_ref().map(|(_, rows)| rows.into()))?;
         if let (None, Some(reason)) = (foreseen, trained.clustering.lloyd) {
             self.warn_of_lloyd(reason);
         }
@@ -93,9 +97,9 @@ impl Training<'_> {
         options.max_iterations = if args.predict.is_some() { 0 } else { args.max_rounds };
         options.seed = args.seed;
         options.runs = args.runs.get();
-        options.tolerance = args.tolerance;
+        options.tolerance = args.tolerance.unwrap_or(tasks::DEFAULT_KMEANS_TOLERANCE);
         options.weights = weights;
-        options.init = match (given, args.init) {
+        options.init = match (given, args.init.unwrap_or(Init::PlusPlus)) {
             (Some(given), _) => KMeansInit::Given(given.view()),
             (None, Init::PlusPlus) => KMeansInit::PlusPlus,
             (None, Init::Random) => KMeansInit::Random,
@@ -104,51 +108,45 @@ impl Training<'_> {
         Ok(options)
     }
 
-    /// Judges by the shape. The pace of a run would not tell its length, since the number of rounds is unknown.
-    fn suggest_local_if_long(&self, options: &KMeansFitOptions<'_>) {
-        let factors = [self.rows.rows(), self.rows.dim(), options.k, options.runs];
-        let work = factors.into_iter().fold(1, usize::saturating_mul);
-        if work >= LONG_ROUND
-            && options.k >= MIN_K_TO_SUGGEST
-            && options.max_iterations >= MIN_ROUNDS_TO_SUGGEST
-        {
-            notice::info(
-                self.config,
-                "this is a long run for Lloyd's method; --method local finds clusters of about the same quality, \
-                 and is usually much faster",
-            );
-        }
-    }
-
     fn warn_of_lloyd(&self, reason: LloydReason) {
-        let warning = format!("Lloyd's method is used instead of --method local, because {reason}");
-        self.input.add_warnings(self.config, [warning]);
+        if self.args.method == Some(Method::Local) {
+            let warning = format!("Lloyd's method is used instead of --method local, because {reason}");
+            self.input.add_warnings(self.config, [warning]);
+        }
     }
 
     fn call(
         &self,
         kernels: &Kernels,
         options: &KMeansFitOptions<'_>,
+        is_local: bool,
         first: Option<RowsView<'_>>,
     ) -> Result<Trained, Failure> {
         let mut local = LocalKMeansOptions::default();
         local.full_round = !self.args.no_full_round;
         local.exact_labels = !self.args.no_exact_labels;
-        let local = self.args.wants_local().then_some(local);
+        let local = is_local.then_some(local);
+        let method_of = |clustering: &Clustering| match clustering.lloyd {
+            None if is_local => Method::Local,
+            _ => Method::Lloyd,
+        };
 
         let control = Control::new();
         let progress = Progress::without_time_left(self.config, "k-means", &control);
         let watched = kernels.with_control(&control);
         let trained = match tasks::kmeans_as_given(&watched, self.input.view(), first, options, local)? {
-            Some(GivenClustering { clustering, centroids, distances, .. }) => {
-                Trained { clustering, given_centroids: Some(centroids), distances }
-            }
+            Some(GivenClustering { clustering, centroids, distances, .. }) => Trained {
+                method: method_of(&clustering),
+                clustering,
+                given_centroids: Some(centroids),
+                distances,
+            },
             None => {
                 let clustering = tasks::kmeans(&watched, self.rows, options, local)?;
                 let has_clusters = !clustering.kmeans.codebook.is_empty();
                 let distances =
                     if has_clusters { clustering.distances(kernels, self.rows)? } else { Vec::new() };
-                Trained { clustering, given_centroids: None, distances }
+                Trained { method: method_of(&clustering), clustering, given_centroids: None, distances }
             }
         };
         drop(progress);
