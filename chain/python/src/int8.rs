@@ -1,14 +1,18 @@
 //! Quantises rows to int8 and back.
 
 use std::ops::Range;
+use std::time::Instant;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1, PyReadwriteArray1};
 use pyo3::prelude::*;
-use tensor_kernels::{ByteView, Int8Mode, Int8Rows, Int8Scale, KernelError, Run};
+use tensor_kernels::{ByteView, Int8Mode, Int8Rows, Int8Scale, KernelError, RunInfo};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::rows::PyRows;
+
+/// So many values for each thread are checked, quantised and copied while they are in its cache.
+const PIECE_VALUES: usize = 1 << 17;
 
 type PyFloats<'py> = Bound<'py, PyArray1<f32>>;
 
@@ -64,11 +68,24 @@ pub(crate) fn quantize_int8<'py>(
     symmetric: bool,
     mut codes: PyReadwriteArray1<'py, i8>,
 ) -> Result<(PyFloats<'py>, PyFloats<'py>)> {
-    let (rows, codes) = (rows.borrow()?, codes.as_slice_mut()?);
-    let (scales, offsets): (Vec<_>, Vec<_>) = engine.run(py, rows.work(), |kernels| {
-        let Run { value, info } = kernels.int8_quantize(rows.dense()?, mode(symmetric));
-        codes.copy_from_slice(value.codes());
-        Ok(Run { value: value.scales().iter().map(|row| (row.scale, row.offset)).unzip(), info })
+    let rows = rows.borrow()?;
+    let codes = codes.as_slice_mut()?;
+    let mut scales = Vec::with_capacity(rows.count);
+    let mut offsets = Vec::with_capacity(rows.count);
+
+    engine.run_any(py, rows.work(), |kernels| {
+        let start = Instant::now();
+        let piece_rows = (PIECE_VALUES * kernels.threads()).div_ceil(rows.dim.max(1));
+        let mut info = None;
+        for (first, codes) in (0..).step_by(piece_rows).zip(codes.chunks_mut(piece_rows * rows.dim.max(1))) {
+            let piece = rows.dense_part(first..rows.count.min(first + piece_rows))?;
+            let run = kernels.int8_quantize(piece, mode(symmetric));
+            codes.copy_from_slice(run.value.codes());
+            scales.extend(run.value.scales().iter().map(|row| row.scale));
+            offsets.extend(run.value.scales().iter().map(|row| row.offset));
+            info = Some(RunInfo { elapsed: start.elapsed(), ..run.info });
+        }
+        Ok(((), info))
     })?;
     Ok((scales.into_pyarray(py), offsets.into_pyarray(py)))
 }

@@ -124,8 +124,14 @@ impl<'a> Rows<'a> {
     }
 
     pub(crate) fn dense(&self) -> Result<DenseView<'a>> {
+        self.dense_part(0..self.count)
+    }
+
+    pub(crate) fn dense_part(&self, rows: Range<usize>) -> Result<DenseView<'a>> {
         let Values::F32(values) = self.values else { return Err(self.expected("dense float32")) };
-        DenseView::new(values, self.count, self.dim).map_err(|error| self.locate(error, 0))
+        let span = rows.start * self.dim..rows.end * self.dim;
+        DenseView::new(&values[span.clone()], rows.len(), self.dim)
+            .map_err(|error| self.locate(error, span.start))
     }
 
     pub(crate) fn bits(&self) -> Result<BitView<'a>> {

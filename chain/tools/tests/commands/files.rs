@@ -350,7 +350,7 @@ fn quantize_in_the_mode_minmax_writes_offsets() {
 }
 
 #[test]
-fn quantize_measures_its_recall_and_names_a_clearly_better_mode() {
+fn quantize_centres_the_columns_if_symmetric_codes_lose_neighbours() {
     let dir = Workdir::new();
     let noise = |at: usize| ((at * at % 100_003) as f32).sin();
     let rows = |offset: f32| -> Vec<[f32; 16]> {
@@ -358,21 +358,21 @@ fn quantize_measures_its_recall_and_names_a_clearly_better_mode() {
     };
     dir.matrix("centred", &rows(0.0));
     dir.matrix("shifted", &rows(50.0));
-    let recall = |line: &str| dir.json(&format!("quantize {line} --out int8.npz"))["recall"].clone();
-    let by_l2 = |recall: &Value| recall["l2"].as_f64().unwrap();
+    let quantize = |line: &str| dir.json(&format!("quantize {line} --out int8.npz"));
+    let by_l2 = |report: &Value| report["recall"]["l2"].as_f64().unwrap();
 
-    let centred = recall("centred.npy");
-    assert!(by_l2(&centred) > 0.97 && centred["better"].is_null(), "{centred}");
-    assert_eq!([&centred["queries"], &centred["rows"]], [200, 1_800]);
+    let report = quantize("centred.npy");
+    assert!(by_l2(&report) > 0.97 && report["mode"] == "symmetric", "{report}");
+    assert_eq!([&report["recall"]["queries"], &report["recall"]["rows"]], [200, 1_800]);
+    assert!(by_l2(&quantize("shifted.npy --mode symmetric")) < 0.95);
 
-    let symmetric = recall("shifted.npy");
-    let minmax = recall("shifted.npy --mode minmax");
-    assert!(by_l2(&symmetric) < 0.95 && by_l2(&minmax) > 0.97, "{symmetric} {minmax}");
-    assert_eq!(symmetric["better"]["mode"], "minmax");
-    assert_eq!((by_l2(&symmetric["better"]), &minmax["better"]), (by_l2(&minmax), &Value::Null));
-
-    let (printed, _) = dir.ok("quantize shifted.npy --out int8.npz");
-    assert!(printed.contains("--mode minmax finds 0.9"), "{printed}");
+    let report = quantize("shifted.npy");
+    assert!(by_l2(&report) > 0.97 && report["mode"] == "centred", "{report}");
+    dir.fails("convert int8.npz --column codes --out back.npy", 2, "centred_codes");
+    let restored = matrix_in(&dir, "int8.npz", &[]);
+    for (got, given) in restored.iter().flatten().zip(rows(50.0).as_flattened()) {
+        assert!((got - given).abs() < 0.005, "{got} for {given}");
+    }
 }
 
 #[test]

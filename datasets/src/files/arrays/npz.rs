@@ -50,10 +50,7 @@ fn read_dense(archive: &mut Archive, context: &mut Context<'_>) -> Result<Rows, 
 
     // `--column codes` asks for that array itself.
     let wants_values = context.options.column.is_none() && context.options.bits.is_none();
-    if wants_values
-        && name == quantized::CODES
-        && let Some(rows) = quantized::read(archive, context)?
-    {
+    if wants_values && let Some(rows) = quantized::read(archive, name, context)? {
         return Ok(rows);
     }
 

@@ -9,26 +9,40 @@ use crate::files::rows::matrix::{Labels, Matrix};
 use crate::files::{Context, Rows, memory};
 
 pub(crate) const CODES: &str = "codes";
+pub(crate) const CENTRED_CODES: &str = "centred_codes";
+pub(crate) const CENTRE: &str = "centre";
 const SCALES: &str = "scales";
 const OFFSETS: &str = "offsets";
 /// Saved with the other fields of Python's `Int8Rows`.
 const MODE: &str = "mode";
 
-/// The rows, or `None` if the arrays beside `codes` are not those of quantised rows.
-pub(crate) fn read(archive: &mut Archive, context: &mut Context<'_>) -> Result<Option<Rows>, Fault> {
-    let Some(stored) = stored_type(archive)? else { return Ok(None) };
-    let rows = archive.narrow_rows(CODES, stored, context)?;
+/// The rows, or `None` if the array of this name and those beside it are not those of quantised rows.
+pub(crate) fn read(
+    archive: &mut Archive,
+    name: &str,
+    context: &mut Context<'_>,
+) -> Result<Option<Rows>, Fault> {
+    if ![CODES, CENTRED_CODES].contains(&name) {
+        return Ok(None);
+    }
+    let Some(stored) = stored_type(archive, name)? else { return Ok(None) };
+    let rows = archive.narrow_rows(name, stored, context)?;
+    let mut centre = None;
+    if name == CENTRED_CODES {
+        let Some(values) = finite_floats(archive, CENTRE, rows.view().dim() as u64)? else { return Ok(None) };
+        centre = Some(values);
+    }
 
-    context.source = Some(format!("arrays `{CODES}` and `{SCALES}`"));
-    context.arrays.others.retain(|name| ![SCALES, OFFSETS, MODE].contains(&name.as_str()));
-    if context.keeps_narrow() {
+    context.source = Some(format!("arrays `{name}` and `{SCALES}`"));
+    context.arrays.others.retain(|name| ![SCALES, OFFSETS, MODE, CENTRE].contains(&name.as_str()));
+    if context.keeps_narrow() && centre.is_none() {
         return Ok(Some(Rows::Narrow(rows)));
     }
-    dequantize(rows.view(), context).map(Some)
+    dequantize(rows.view(), centre.as_deref(), context).map(Some)
 }
 
-fn stored_type(archive: &mut Archive) -> Result<Option<NarrowType>, Fault> {
-    let Some(header) = archive.header(CODES) else { return Ok(None) };
+fn stored_type(archive: &mut Archive, name: &str) -> Result<Option<NarrowType>, Fault> {
+    let Some(header) = archive.header(name) else { return Ok(None) };
     let (&[rows @ 1..=u64::MAX, 1..=u64::MAX], Ok(Element::I8)) =
         (&*header.shape, Element::of(&header.descr))
     else {
@@ -72,27 +86,34 @@ fn uses_least_code(archive: &mut Archive) -> Result<bool, Fault> {
     })
 }
 
-/// An array with a finite float for each row; `None` for any other.
-fn finite_floats(archive: &mut Archive, name: &str, rows: u64) -> Result<Option<Vec<f32>>, Fault> {
+/// An array of so many finite floats; `None` for any other.
+fn finite_floats(archive: &mut Archive, name: &str, len: u64) -> Result<Option<Vec<f32>>, Fault> {
     let Some(header) = archive.header(name) else { return Ok(None) };
     let Ok(element) = Element::of(&header.descr) else { return Ok(None) };
-    if element.class != Class::Float || header.shape != [rows] {
+    if element.class != Class::Float || header.shape != [len] {
         return Ok(None);
     }
 
     let mut values = Vec::new();
     archive.array(name, |_, reader| {
-        element.stream(reader, rows as usize, |number| memory::push(&mut values, number.to_f64() as f32))
+        element.stream(reader, len as usize, |number| memory::push(&mut values, number.to_f64() as f32))
     })?;
     Ok(values.iter().all(|value| value.is_finite()).then_some(values))
 }
 
-fn dequantize(rows: SearchRows<'_>, context: &mut Context<'_>) -> Result<Rows, Fault> {
+fn dequantize(
+    rows: SearchRows<'_>,
+    centre: Option<&[f32]>,
+    context: &mut Context<'_>,
+) -> Result<Rows, Fault> {
     memory::check((rows.dim() * size_of::<f32>()) as u64)?;
     let mut values = vec![0.0; rows.dim()];
     let mut matrix = Matrix::new(Labels::Positions, context);
     for row in 0..rows.rows() {
         rows.write_row(row, &mut values);
+        for (value, centre) in values.iter_mut().zip(centre.unwrap_or_default()) {
+            *value += centre;
+        }
         matrix.push_singles(&values)?;
         matrix.end_row()?;
     }

@@ -10,6 +10,7 @@ use zip::{CompressionMethod, ZipWriter};
 use super::format::FileFormat;
 use super::record::{Cell, Column, ColumnType};
 use super::table::TableWriter;
+use crate::files::arrays::quantized::{CENTRE, CENTRED_CODES, CODES};
 use crate::files::rows::npy_header::Header;
 use crate::files::write::zip_output::{ZipOutput, write_zip};
 use crate::files::{Heading, write_npy};
@@ -105,10 +106,26 @@ pub fn write_wide_matrix(
 /// # Errors
 /// An I/O error, or a number of ids other than the number of rows.
 pub fn write_int8(file: File, rows: &Int8Rows, ids: Option<&[String]>) -> io::Result<()> {
+    write_int8_around(file, rows, None, ids)
+}
+
+/// [`write_int8`] for rows that may be differences from a `centre`. That is then another array, and the codes are called
+/// `centred_codes`, so that a program that knows nothing of it fails instead of reading wrong values.
+#[doc(hidden)]
+pub fn write_int8_around(
+    file: File,
+    rows: &Int8Rows,
+    centre: Option<&[f32]>,
+    ids: Option<&[String]>,
+) -> io::Result<()> {
     check_ids(ids, rows.rows())?;
     Archive::write(file, ids, |archive| {
         let codes = rows.codes().iter().map(|code| code.to_le_bytes());
-        archive.array("codes", "|i1", &[rows.rows(), rows.dim()], codes)?;
+        let name = if centre.is_some() { CENTRED_CODES } else { CODES };
+        archive.array(name, "|i1", &[rows.rows(), rows.dim()], codes)?;
+        if let Some(centre) = centre {
+            archive.array(CENTRE, "<f4", &[centre.len()], centre.iter().map(|value| value.to_le_bytes()))?;
+        }
         let scales = rows.scales().iter().map(|row| row.scale.to_le_bytes());
         archive.array("scales", "<f4", &[rows.rows()], scales)?;
         if rows.mode() == Int8Mode::MinMax {

@@ -21,7 +21,6 @@ mod loading;
 mod merge;
 mod pairs;
 mod quantize;
-mod quantize_recall;
 mod recall;
 mod recall_hint;
 pub mod results;

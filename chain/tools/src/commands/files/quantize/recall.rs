@@ -1,7 +1,9 @@
 //! Measures on a sample how many of the true neighbours a search still finds in quantised rows.
 
 use serde::Serialize;
-use tensor_kernels::{DenseView, Int8Mode, KernelError, Kernels, Metric, Neighbor, SearchRows, Wanted};
+use tensor_kernels::{DenseView, KernelError, Kernels, Metric, Neighbor, Wanted};
+
+use super::codes::{Codes, Mode};
 
 pub(super) const NEIGHBOURS: usize = 10;
 const MAX_QUERIES: usize = 200;
@@ -12,6 +14,10 @@ const MAX_VALUES: usize = 8 << 20;
 const MIN_ROWS: usize = 10 * NEIGHBOURS;
 /// At most one sampled row in this many becomes a query.
 const MIN_ROWS_PER_QUERY: usize = 10;
+/// Symmetric codes that reach this recall by both metrics are kept.
+const ENOUGH_RECALL: f64 = 0.95;
+/// A smaller gain may be chance.
+const NOISE: f64 = 0.005;
 
 /// The share of the true nearest rows that was found.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -53,39 +59,43 @@ impl RecallSample {
         self.queries.len() / self.dim
     }
 
-    /// The recall of the queries, which stay f32, in the rows after each mode.
-    pub(super) fn recalls(
+    /// The mode and its recall. Unless one is named, the rows are centred if symmetric codes lose neighbours and that helps.
+    pub(super) fn choose(
         &self,
         kernels: &Kernels,
-        modes: [Int8Mode; 2],
-    ) -> Result<[Recall; 2], KernelError> {
-        let rows = DenseView::new(&self.rows, self.rows(), self.dim)?;
-        let queries = DenseView::new(&self.queries, self.queries(), self.dim)?;
-        let nearest = |rows: SearchRows<'_>, metric| {
-            kernels.search(rows, queries, metric, Wanted::Top(NEIGHBOURS)).map(|run| run.value)
+        named: Option<Mode>,
+    ) -> Result<(Mode, Recall), KernelError> {
+        let truth = self.nearest(kernels, &self.rows)?;
+        let measure = |mode| {
+            let codes = Codes::new(kernels, DenseView::new(&self.rows, self.rows(), self.dim)?, mode)?;
+            let restored = (0..self.rows()).flat_map(|row| codes.restored(row));
+            let restored = Vec::from_iter(restored.map(|value| (value as f32).clamp(f32::MIN, f32::MAX)));
+            let [cosine, l2] = self.nearest(kernels, &restored)?;
+            let recall = Recall { cosine: found_share(&truth[0], &cosine), l2: found_share(&truth[1], &l2) };
+            Ok::<_, KernelError>((mode, recall))
         };
 
-        let by_cosine = nearest(rows.into(), Metric::Cosine)?;
-        let by_l2 = nearest(rows.into(), Metric::L2)?;
-        let [first, second] = modes.map(|mode| {
-            let codes = kernels.int8_quantize(rows, mode).value;
-            let codes = codes.view()?.into();
-            Ok(Recall {
-                cosine: found_share(&by_cosine, &nearest(codes, Metric::Cosine)?),
-                l2: found_share(&by_l2, &nearest(codes, Metric::L2)?),
-            })
-        });
-        first.and_then(|first| Ok([first, second?]))
+        let first = measure(named.unwrap_or(Mode::Symmetric))?;
+        if named.is_some() || first.1.least() >= ENOUGH_RECALL {
+            return Ok(first);
+        }
+        let centred = measure(Mode::Centred)?;
+        Ok(if centred.1.least() > first.1.least() + NOISE { centred } else { first })
+    }
+
+    /// The nearest of these rows by cosine and by distance. The queries stay f32.
+    fn nearest(&self, kernels: &Kernels, rows: &[f32]) -> Result<[Vec<Vec<Neighbor>>; 2], KernelError> {
+        let rows = DenseView::new(rows, self.rows(), self.dim)?;
+        let queries = DenseView::new(&self.queries, self.queries(), self.dim)?;
+        let search =
+            |metric| kernels.search(rows, queries, metric, Wanted::Top(NEIGHBOURS)).map(|run| run.value);
+        Ok([search(Metric::Cosine)?, search(Metric::L2)?])
     }
 }
 
 impl Recall {
-    /// Whether it gains more by one metric than the sample's noise explains, and loses no more by the other.
-    pub(super) fn is_clearly_above(self, other: Self) -> bool {
-        const CLEAR_GAIN: f64 = 0.02;
-
-        let gains = [self.cosine - other.cosine, self.l2 - other.l2];
-        gains.iter().any(|&gain| gain >= CLEAR_GAIN) && gains.iter().all(|&gain| gain > -CLEAR_GAIN)
+    const fn least(self) -> f64 {
+        self.cosine.min(self.l2)
     }
 }
 
