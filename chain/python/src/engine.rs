@@ -13,6 +13,7 @@ use tensor_kernels::{Control, CpuLevel, Kernels, Run, RunInfo, Threads};
 use crate::error::{Error, Result};
 use crate::gpu::{DeviceWarnings, with_gpu, with_gpu_where_faster};
 use crate::pools::Pools;
+use crate::recall_hint::RecallHint;
 
 /// Calls of fewer multiply-adds end too soon to need interrupting, so they do not pay for starting a thread.
 const SHORT: usize = 1 << 27;
@@ -108,14 +109,18 @@ impl Engine {
         let control = Control::new();
         let kernels = kernels.with_control(&control);
         let (running, finished) = mpsc::channel::<()>();
+        let mut hint = RecallHint::new();
+        let listen = hint.listener();
         thread::scope(|scope| {
             let worker = thread::Builder::new().spawn_scoped(scope, move || {
                 let _running = running;
+                listen();
                 call(&kernels)
             });
             let worker = worker.map_err(no_thread)?;
             let signal = wait(&finished, |py| {
                 self.warnings.issue(py)?;
+                hint.poll(py, control.fraction())?;
                 match &self.report {
                     Some(report) => report.call1(py, (control.fraction(),)).map(drop),
                     None => Ok(()),
@@ -149,7 +154,7 @@ pub(crate) fn abandonable<T: Send + 'static>(
 }
 
 /// Waits until the sender is dropped, or a signal handler or `report` raises an exception.
-fn wait(finished: &Receiver<()>, report: impl Fn(Python<'_>) -> PyResult<()>) -> PyResult<()> {
+fn wait(finished: &Receiver<()>, mut report: impl FnMut(Python<'_>) -> PyResult<()>) -> PyResult<()> {
     while finished.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         // There is no interpreter to ask if it is shutting down under a daemon thread.
         Python::try_attach(|py| py.check_signals().and_then(|()| report(py))).transpose()?;

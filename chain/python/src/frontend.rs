@@ -6,9 +6,11 @@ use std::io;
 use pyo3::PyErr;
 use pyo3::exceptions::PyMemoryError;
 use tensor_datasets::tasks::{Frontend, RowMetric};
+use tensor_kernels::RecallTarget;
 
 use crate::error::{Error, Result};
 use crate::memory::check_results;
+use crate::recall_hint;
 
 pub(crate) struct PythonFrontend;
 
@@ -33,6 +35,10 @@ impl Frontend for PythonFrontend {
 
     fn check_results(&self, count: usize) -> Result<()> {
         check_results(count)
+    }
+
+    fn suggest_recall(&self, target: RecallTarget) {
+        recall_hint::suggest(target);
     }
 }
 
