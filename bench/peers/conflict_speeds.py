@@ -9,7 +9,7 @@ variables force. Times are CPU seconds with one thread. It exits with 1 if a flo
 import argparse
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -40,8 +40,17 @@ class Figure(NamedTuple):
         return self.least <= self.ratio <= self.most
 
     def __str__(self) -> str:
-        floor = f"at least {self.least}" if self.least else f"at most {self.most}"
+        floor = f"at least {self.least}" if self.least > 0 else f"at most {self.most}"
         return f"{self.name:<58} {self.ratio:5.2f}  {floor:<14} {'met' if self.is_met else 'MISSED'}"
+
+
+def report(figures: Iterable[Figure]) -> int:
+    """Prints each figure as it comes, and returns the exit code."""
+    missed = 0
+    for figure in figures:
+        print(figure, flush=True)
+        missed += not figure.is_met
+    return int(missed > 0)
 
 
 def seconds(call: Callable[[], Any], runs: int = 7) -> float:
@@ -115,11 +124,7 @@ def main() -> int:
     arguments = parser.parse_args()
     tc.show_config()
 
-    missed = 0
-    for figure in figures(arguments.folder, arguments.tokens or arguments.folder / "tokens.npy"):
-        print(figure, flush=True)
-        missed += not figure.is_met
-    return int(missed > 0)
+    return report(figures(arguments.folder, arguments.tokens or arguments.folder / "tokens.npy"))
 
 
 if __name__ == "__main__":

@@ -17,12 +17,12 @@ from pathlib import Path
 
 import numpy as np
 import tensorchain as tc
-from conflict_speeds import Figure, seconds
+from conflict_speeds import Figure, report, seconds
 from holders import Floats
 
 QUERIES = 1_000
 K = 10
-# For each true recall, the most time that a query may take after a fast build, over that after the default one.
+# For each true recall, the most time that a query may take after a fast build, over that after insertion.
 QUERY_FLOORS = {0.95: 1.2, 0.99: 1.35}
 TARGETS = (0.85, 0.9, 0.93, 0.95, 0.97, 0.98, 0.99, 0.993, 0.996)
 BYTE_FLOORS = {"float16": 3.9, "uint8": 3.0}
@@ -53,7 +53,7 @@ def query_times(index: tc.Index, queries: Floats) -> dict[float, float]:
 
 
 def fast_build(rows: Floats, queries: Floats, path: Path) -> Iterator[Figure]:
-    """Also saves the default graph."""
+    """Also saves the inserted graph."""
     index, usual_seconds = built(rows, "float32", fast_build=False)
     usual = query_times(index, queries)
     index.save(path)
@@ -66,7 +66,7 @@ def fast_build(rows: Floats, queries: Floats, path: Path) -> Iterator[Figure]:
 
     fast = query_times(index, queries)
     for recall, usual_time in usual.items():
-        name = f"its queries at {recall}: time over the default's {1e6 * usual_time:.0f} µs"
+        name = f"its queries at {recall}: time over insertion's {1e6 * usual_time:.0f} µs"
         yield Figure(name, fast.get(recall, np.inf) / usual_time, most=QUERY_FLOORS[recall])
 
 
@@ -118,11 +118,7 @@ def main() -> int:
     arguments = parser.parse_args()
     tc.show_config()
 
-    missed = 0
-    for figure in figures(np.load(arguments.file).astype(np.float32, copy=False)):
-        print(figure, flush=True)
-        missed += not figure.is_met
-    return int(missed > 0)
+    return report(figures(np.load(arguments.file).astype(np.float32, copy=False)))
 
 
 if __name__ == "__main__":

@@ -12,6 +12,7 @@ pub mod roofs {
 
 /// File operations that the index shares with the ledger and the commands.
 pub mod files {
+    pub use crate::index::{DerivedFile, is_index};
     pub use crate::platform::files::{Directory, ignore_unsupported, replace, sync_file};
     pub use crate::platform::leftovers::{claim_folder, remove_abandoned};
 }

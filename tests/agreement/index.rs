@@ -23,6 +23,8 @@ const TRAINED_FIXTURE: &[u8] = include_bytes!("fixtures/v2.index");
 const REFRESHING_FIXTURE: &[u8] = include_bytes!("fixtures/v4.index");
 /// Format version 5: three rows of float16, whose bytes are padded, with two lists. Never regenerate it.
 const NARROW_FIXTURE: &[u8] = include_bytes!("fixtures/v5.index");
+/// Format version 6: that of version 2, with the limits of its calibration. Never regenerate it.
+const LIMITS_FIXTURE: &[u8] = include_bytes!("fixtures/v6.index");
 /// A sparse index of format version 2, with one row and an attachment. Never regenerate it.
 const SPARSE_FIXTURE: &[u8] = include_bytes!("fixtures/v2-sparse.index");
 
@@ -185,6 +187,17 @@ fn open(dir: &Path, bytes: &[u8]) -> Result<Index, IndexError> {
     Index::open(dir.join("index"))
 }
 
+/// The same index in the lowest version that holds it without the limits of its calibration.
+pub fn without_limits(mut file: Vec<u8>) -> Vec<u8> {
+    assert_eq!(file[8], 6);
+    let max_k = u32::from_le_bytes(*file[52..].first_chunk().unwrap()) as usize;
+    file.truncate(file.len() - 12 * max_k - 4);
+    file[8] = if file[42] == 0 { std::mem::take(&mut file[43]) } else { 5 };
+    let checksum = crc32c::crc32c(&file[..60]);
+    file[60..64].copy_from_slice(&checksum.to_le_bytes());
+    file
+}
+
 #[test]
 fn the_version_1_file_opens_and_is_what_save_writes() {
     fn shareable(_: &(impl Send + Sync + 'static)) {}
@@ -202,7 +215,7 @@ fn the_version_1_file_opens_and_is_what_save_writes() {
 }
 
 #[test]
-fn the_version_2_file_opens_and_is_what_save_writes() {
+fn the_files_of_versions_2_and_6_open_and_are_what_save_writes() {
     let dir = tempfile::tempdir().unwrap();
     let opened = open(dir.path(), TRAINED_FIXTURE).unwrap();
     let training = opened.training().unwrap();
@@ -217,7 +230,13 @@ fn the_version_2_file_opens_and_is_what_save_writes() {
     index.train(kernels(), &options).unwrap();
     index.attach(b"names");
     index.save(dir.path().join("index")).unwrap();
-    assert_eq!(fs::read(dir.path().join("index")).unwrap(), TRAINED_FIXTURE);
+    assert_eq!(fs::read(dir.path().join("index")).unwrap(), LIMITS_FIXTURE);
+    assert_eq!(without_limits(LIMITS_FIXTURE.to_vec()), TRAINED_FIXTURE);
+
+    for fixture in [TRAINED_FIXTURE, LIMITS_FIXTURE] {
+        open(dir.path(), fixture).unwrap().save(dir.path().join("index")).unwrap();
+        assert_eq!(fs::read(dir.path().join("index")).unwrap(), fixture);
+    }
 }
 
 #[test]
@@ -239,7 +258,7 @@ fn the_version_4_file_opens_and_is_what_save_writes() {
     index.train(kernels(), &options).unwrap();
     assert!(index.remove(1));
     index.save(dir.path().join("index")).unwrap();
-    assert_eq!(fs::read(dir.path().join("index")).unwrap(), REFRESHING_FIXTURE);
+    assert_eq!(without_limits(fs::read(dir.path().join("index")).unwrap()), REFRESHING_FIXTURE);
 }
 
 #[test]
@@ -256,7 +275,7 @@ fn the_version_5_file_opens_and_is_what_save_writes() {
     options.lists = Some(2);
     index.train(kernels(), &options).unwrap();
     index.save(&path).unwrap();
-    assert_eq!(fs::read(&path).unwrap(), NARROW_FIXTURE);
+    assert_eq!(without_limits(fs::read(&path).unwrap()), NARROW_FIXTURE);
 }
 
 #[test]
@@ -278,7 +297,7 @@ fn both_versions_are_searched_where_they_lie() {
 #[test]
 fn every_flipped_bit_and_every_truncation_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    let fixtures = [FIXTURE, TRAINED_FIXTURE, REFRESHING_FIXTURE, NARROW_FIXTURE];
+    let fixtures = [FIXTURE, TRAINED_FIXTURE, REFRESHING_FIXTURE, NARROW_FIXTURE, LIMITS_FIXTURE];
     for (fixture, at) in fixtures.into_iter().flat_map(|file| (0..file.len()).map(move |at| (file, at))) {
         let error = open(dir.path(), &fixture[..at]).unwrap_err();
         assert_matches!(error, IndexError::Truncated { got, .. } if got == at as u64);
@@ -299,7 +318,7 @@ fn every_flipped_bit_and_every_truncation_is_reported() {
 fn wrong_content_under_valid_checksums_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let cases: [(usize, &[u8], &str); 6] = [
-        (8, &[6], "format version 6, but this release reads version 5"),
+        (8, &[7], "format version 7, but this release reads version 6"),
         (8, &[5], "the type of its rows is not valid"),
         (12, &[0], "its dimension is 0"),
         (12, &[0xff; 8], "is truncated"),

@@ -7,6 +7,13 @@ use pyo3::exceptions::{PyMemoryError, PyOSError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
 use tensor_kernels::{IndexError, KernelError};
 
+pyo3::create_exception!(
+    tensorchain._native,
+    DamagedCodesError,
+    PyValueError,
+    "The codes or the nodes of a mapped index are damaged."
+);
+
 /// A Python exception. It can be created without the GIL.
 #[derive(Debug)]
 pub(crate) struct Error {
@@ -79,6 +86,7 @@ impl From<IndexError> for Error {
             IndexError::IdExists { id } => {
                 Self::value(format!("id {id} is already in the index; use upsert to change its row"))
             }
+            IndexError::DamagedCodes { .. } => Self::from(DamagedCodesError::new_err(error.to_string())),
             IndexError::Input(error) => error.clone().into(),
             _ => Self::value(error),
         }

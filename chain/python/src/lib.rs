@@ -27,6 +27,7 @@ mod outputs;
 mod pools;
 mod read;
 mod recall;
+mod recall_hint;
 mod rows;
 mod search;
 mod spelling;
@@ -39,6 +40,7 @@ use pyo3::prelude::*;
 #[pymodule(gil_used = true)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
+    module.add("DamagedCodesError", module.py().get_type::<error::DamagedCodesError>())?;
     given::register(module)?;
     kmeans::register(module)?;
     ledger::register(module)?;

@@ -98,10 +98,11 @@ def test_a_damaged_row_of_a_mapped_index_is_an_error_when_it_is_reached(tmp_path
             call()
 
 
-def test_a_fast_build_warns_where_it_does_not_apply():
-    index = tc.Index(DIM)
-    index.add(ROWS)
-    with pytest.warns(UserWarning, match="cosine or l2"):
-        index.train("dot", method="graph", fast_build=True, max_k=5)
-    with pytest.raises(ValueError, match="graph"):
-        index.train(fast_build=True)
+def test_a_graph_is_built_fast_by_default():
+    def stored(**options):
+        index = tc.Index(DIM)
+        index.add(np.vstack([ROWS, -ROWS]))
+        index.train("l2", method="graph", max_k=5, **options)
+        return pickle.dumps(index)
+
+    assert stored() == stored(fast_build=True) != stored(fast_build=False)

@@ -1,7 +1,7 @@
 """The recall that an index states holds for every kind of rows, change and filter.
 
 Each case is one index. Its cells cross the filters with queries that are drawn like all rows, like the crowded ones,
-and like the removed ones.
+and like the removed ones. Queries that are unlike any row have a test of their own.
 """
 
 import itertools
@@ -22,6 +22,7 @@ PAGED_QUERIES = 500
 K = 10
 TARGET = 0.95
 TOLERANCE = 0.02
+UNLIKE_TOLERANCE = 0.03
 
 KINDS = ["plain", "one cloud", "common direction", "uneven norms", "near copies", "exact copies", "outliers"]
 INDEXES = ["cosine lists", "l2 lists", "cosine graph", "l2 graph", "dot graph", "cosine fast", "l2 fast"]
@@ -165,3 +166,29 @@ def test_a_low_target_holds_on_the_second_page_too():
     index = changed_index(draw("one cloud", ROWS, seed=1), "l2", "lists", "none")
     calls = pages(index, "l2", draw("one cloud", QUERIES, seed=2).rows, K)
     assert shortfall(index, "l2", calls, target=0.8) <= TOLERANCE
+
+
+def unlike_queries(rows):
+    rng = np.random.default_rng(3)
+    a, b, c = np.split(rows, 3)
+    return {
+        "analogies": a - b + c,
+        "noise": rng.normal(rows.mean(axis=0), rows.std(axis=0), a.shape),
+        "far away": a + 3 * (b - rows.mean(axis=0)),
+        "negatives": -a,
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "kind_of_index"),
+    [
+        pytest.param(kind, index, marks=[] if kind == "plain" and "l2" in index else [pytest.mark.slow])
+        for kind, index in itertools.product(KINDS, INDEXES)
+    ],
+)
+def test_the_stated_recall_holds_for_queries_that_are_unlike_the_rows(kind, kind_of_index):
+    metric, method = kind_of_index.split()
+    index = changed_index(draw(kind, ROWS, seed=1), metric, method, "none")
+    groups = unlike_queries(draw(kind, 3 * PAGED_QUERIES, seed=2).rows)
+    gaps = {name: shortfall(index, metric, [(queries.astype(np.float32), {})]) for name, queries in groups.items()}
+    assert {name: gap for name, gap in gaps.items() if gap > UNLIKE_TOLERANCE} == {}

@@ -7,12 +7,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use tensor_kernels::internal::files::is_index;
+
 use super::format::is_data_extension;
 use super::input::extension::{extension, format_extension};
 use super::input::signature::{Signature, start_of};
-
-/// The first bytes of a dense index, a sparse one, and one of bits.
-const INDEX_MAGICS: [&[u8]; 3] = [b"TCINDEX\0", b"TCSPARSE", b"TCBITS\0\0"];
 
 /// An output whose name does not select its format.
 #[doc(hidden)]
@@ -33,7 +32,7 @@ impl OutputKind {
             return Ok(());
         }
         let start = start_of(File::open(path)?)?;
-        let is_index = INDEX_MAGICS.iter().any(|magic| start.starts_with(magic));
+        let is_index = is_index(&start);
         let (is_same_kind, name) = match self {
             Self::Report => (is_html(path, &start), "HTML page"),
             Self::Index => (is_index, "index"),

@@ -41,7 +41,7 @@ const BOOKKEEPING_BYTES: usize = 128;
 pub(crate) enum Linking {
     /// It walks the graph of the earlier nodes.
     Insertion,
-    /// It is offered near nodes in [`leaves`]. The caller has asked [`why_no_leaves`](leaves::why_no_leaves).
+    /// It is offered near nodes in [`leaves`]. The caller has asked [`suits_leaves`](leaves::suits_leaves).
     Leaves,
 }
 

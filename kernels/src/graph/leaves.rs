@@ -33,17 +33,10 @@ const PRUNING_SHARE: f64 = 0.7;
 /// Nodes of one task.
 const TASK_NODES: usize = 256;
 
-/// Why a graph must be built by insertion, if it must.
-pub(crate) const fn why_no_leaves(metric: Metric, rows: usize, dim: usize) -> Option<&'static str> {
-    if matches!(metric, Metric::Dot) {
-        Some("a fast build needs the metric cosine or l2")
-    } else if dim > canonical::MAX_DIM {
-        Some("a fast build needs rows of at most 8,192 components")
-    } else if rows > MAX_NODES {
-        Some("a fast build takes at most 134,217,727 rows")
-    } else {
-        None
-    }
+/// Whether a graph can be linked in leaves, and gains by it.
+pub(crate) const fn suits_leaves(metric: Metric, rows: usize, dim: usize) -> bool {
+    let _ = metric; // TRIAL
+    dim <= canonical::MAX_DIM && rows >= MIN_NODES && rows <= MAX_NODES
 }
 
 /// Nodes under their new numbers.

@@ -3,7 +3,7 @@
 //! # Building
 //! 1. The [`coder`] quantises each row. Rows with equal [`codes`], of eight and of four bits, are one node.
 //! 2. [`build`] links the nodes in the order of a hash, with the edges that [`prune`] chooses. Each finds its
-//!    candidates by a walk, or in a fast build in the [`leaves`] of a partition.
+//!    candidates in the [`leaves`] of a partition, or by a walk.
 //! 3. [`recall`] is measured against exact search for beams of several widths. It chooses the beam of later searches.
 //!
 //! A [`change`] derives the graph of other rows from this one.
@@ -53,7 +53,7 @@ pub(crate) use self::coder::Centring;
 use self::coder::{CodeBuffer, NodeCoder};
 use self::codes::NodeCodes;
 use self::crowds::CrowdSpread;
-pub(crate) use self::leaves::why_no_leaves;
+pub(crate) use self::leaves::suits_leaves;
 pub(crate) use self::mapped::{MappedArrays, TABLES};
 pub(crate) use self::recall::{BeamRecall, KnownAnswer, widest_beam};
 pub(crate) use self::search::BeamOptions;

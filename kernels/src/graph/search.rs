@@ -32,11 +32,19 @@ pub(crate) struct BeamOptions<'a> {
     /// The first and the widest beam to try. A wider one makes up for nodes that have no row that counts.
     pub(crate) first_beam: usize,
     pub(crate) widest_beam: usize,
+    /// Whether it goes on from the last walk, which was for the same query.
+    pub(crate) continues: bool,
     /// How many rows of a node count; `None` if all do.
     pub(crate) counted: Option<&'a (dyn Fn(u32) -> usize + Sync)>,
 }
 
 impl BeamOptions<'_> {
+    /// The options that go on with a wider beam. `None` if an exact search is faster.
+    pub(crate) fn continued(&self, factor: usize) -> Option<Self> {
+        let first_beam = self.first_beam.checked_mul(factor).filter(|&beam| beam <= self.widest_beam)?;
+        Some(Self { beam: self.beam * factor, first_beam, continues: true, ..*self })
+    }
+
     /// Whether the filter passes most rows, but not half of the first `k` nodes, as on a later page of results.
     fn is_aimed_at(&self, beam: &[NodeKey]) -> bool {
         let Some(counted) = self.counted else { return false };
@@ -113,7 +121,7 @@ impl Searcher<'_> {
             if is_deep && view.codes.is_dot {
                 return None;
             }
-            if width == options.first_beam {
+            if width == options.first_beam && !options.continues {
                 self.walker.walk(view, query, width, &[]);
             } else {
                 self.visited -= self.walker.visits();

@@ -97,7 +97,8 @@ pub enum IndexError {
         /// Which check failed.
         reason: &'static str,
     },
-    /// The file of codes or of nodes beside an index does not match its checksums. The index itself does not need it.
+    /// The file of codes or of nodes beside an index does not match its checksums. The index itself does not need it,
+    /// so only [`MappedIndex::verify`](crate::MappedIndex::verify) reports that.
     #[error("{} is damaged; delete it, or write it again with `index prepare`", path.display())]
     DamagedCodes {
         /// That file.
@@ -131,5 +132,9 @@ pub enum IndexError {
 impl IndexError {
     pub(super) fn opening(path: &Path, error: io::Error) -> Self {
         Self::Io { action: "open", path: path.to_owned(), error }
+    }
+
+    pub(super) fn saving(path: &Path, error: io::Error) -> Self {
+        Self::Io { action: "save", path: path.to_owned(), error }
     }
 }

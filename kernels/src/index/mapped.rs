@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
+use super::files::opening::OpenMode;
 use super::files::{codes_file, nodes_file};
 use super::{Approximate, Hit, Index, IndexError, Training};
 use crate::api::Kernels;
@@ -12,11 +14,22 @@ use crate::types::{Answers, KernelError, Metric, Query, RowType, SearchRows, Sto
 /// A saved [`Index`], read-only, that may be larger than memory. Processes that open it share one copy.
 ///
 /// Opening loads 8 bytes per row, or 12 with lists, and maps the rest. Each row and each block of codes or of a graph is
-/// verified when a search reaches it. Damage is an error of that search and of all later ones, and never a wrong
-/// answer. The files are mapped whatever their size, so they may be replaced by a rename but not modified in place: see
-/// [`Index::open`].
+/// verified when a search reaches it. Damage in the index file is an error of that search and of all later ones, and never
+/// a wrong answer. After damage in its codes or nodes, searches [do without them](Self::lacks_codes).
+///
+/// # Replacing the files
+/// They may be replaced by a rename, as [`Index::save`] does, but not modified in place, as `cp` does. A search compares
+/// their length, modification time and header before and after its work. If only the time differs, as after `touch`, it
+/// verifies the checksums again. Once the content differs, it fails with [`KernelError::FileChanged`]. That cannot protect
+/// a search during which a file is truncated, or overwritten and restored: see [`MappedRows`](crate::MappedRows).
 #[derive(Debug)]
-pub struct MappedIndex(Index);
+pub struct MappedIndex {
+    index: Index,
+    path: PathBuf,
+    digest: [u8; 32],
+    /// The same file without its codes or nodes, once those have turned out to be damaged.
+    alone: OnceLock<Index>,
+}
 
 impl MappedIndex {
     /// Opens the file, and the codes or the nodes beside it if [`Index::save_prepared`] has written them.
@@ -24,7 +37,28 @@ impl MappedIndex {
     /// # Errors
     /// As [`Index::open`], except that damage in rows and blocks is not detected yet.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Index::open_lazily(path).map(Self)
+        let path = path.as_ref().to_owned();
+        let (index, digest) = Index::open_with_digest(&path)?;
+        Ok(Self { index, path, digest, alone: OnceLock::new() })
+    }
+
+    /// The index that searches read.
+    fn current(&self) -> &Index {
+        self.alone.get().unwrap_or(&self.index)
+    }
+
+    /// Runs a call that reads the files. If it meets damaged codes or nodes, it runs again without them.
+    fn read<'a, T>(&'a self, call: impl Fn(&'a Index) -> Result<T, IndexError>) -> Result<T, IndexError> {
+        let checked = |index: &'a Index| index.unless_damaged(call(index));
+        match checked(self.current()) {
+            Err(error @ IndexError::DamagedCodes { .. }) => {
+                match Index::map(&self.path, OpenMode::MappedAlone) {
+                    Ok((alone, digest)) if digest == self.digest => checked(self.alone.get_or_init(|| alone)),
+                    _ => Err(error),
+                }
+            }
+            result => result,
+        }
     }
 
     /// Where the codes of an index file are: its path with `.codes` added.
@@ -39,12 +73,12 @@ impl MappedIndex {
         nodes_file::path_of(path.as_ref())
     }
 
-    /// Whether the file beside a trained index was missing, outdated or of another index when it was opened. Searches
-    /// give the same answers, but lists then read all rows, and a graph has been loaded into this process.
+    /// Whether the file beside a trained index was missing, outdated or of another index, or has turned out to be
+    /// damaged. Searches give the same answers, but lists then read all rows, and a graph has been loaded into this process.
     /// [`rewrite_codes`](Self::rewrite_codes) writes that file.
     #[must_use]
     pub fn lacks_codes(&self) -> bool {
-        self.0.lacks_codes()
+        self.current().lacks_codes()
     }
 
     /// Verifies now all that searches would verify when they reach it.
@@ -52,7 +86,7 @@ impl MappedIndex {
     /// # Errors
     /// A file is damaged, or has been modified.
     pub fn verify(&self) -> Result<(), IndexError> {
-        self.0.verify()
+        self.index.verify()
     }
 
     /// Whether the codes beside an index file are in an earlier format. They are then ignored: searches give the same
@@ -74,44 +108,44 @@ impl MappedIndex {
     /// Components of each row.
     #[must_use]
     pub const fn dim(&self) -> usize {
-        self.0.dim()
+        self.index.dim()
     }
 
     /// The type in which the file stores each component.
     #[must_use]
     pub const fn row_type(&self) -> RowType {
-        self.0.row_type
+        self.index.row_type
     }
 
     /// Number of rows.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.index.len()
     }
 
     /// Whether the index has no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.index.is_empty()
     }
 
     /// As [`Index::training`].
     #[must_use]
     pub const fn training(&self) -> Option<&Training> {
-        self.0.training()
+        self.index.training()
     }
 
     /// As [`Index::attachment`].
     #[must_use]
     pub fn attachment(&self) -> &[u8] {
-        self.0.attachment()
+        self.index.attachment()
     }
 
     /// As [`Index::prepared_bytes`]. It is 0 after opening if the codes file is missing, outdated or of another index.
     /// Searches then give the same answers, but read all rows.
     #[must_use]
     pub fn prepared_bytes(&self) -> usize {
-        self.0.prepared_bytes()
+        self.current().prepared_bytes()
     }
 
     /// The id and the row at a position, in ascending order of id.
@@ -133,11 +167,12 @@ impl MappedIndex {
     }
 
     fn stored_entry(&self, position: usize) -> Result<Option<(u64, StoredRow<'_>)>, IndexError> {
-        let Some(segment) = self.0.segments.list.first().filter(|_| position < self.len()) else {
-            return Ok(None);
-        };
-        let entry = || Ok(Some((segment.id(position), segment.rows.checked_row(position))));
-        self.0.unless_damaged(self.0.guarded(entry))
+        self.read(|index| {
+            let segment = index.segments.list.first().filter(|_| position < self.len());
+            index.guarded(|| {
+                Ok(segment.map(|segment| (segment.id(position), segment.rows.checked_row(position))))
+            })
+        })
     }
 
     /// As [`Index::query`].
@@ -150,7 +185,8 @@ impl MappedIndex {
         vectors: impl Into<SearchRows<'a>>,
         query: &Query<'_>,
     ) -> Result<Run<Answers<Hit>>, IndexError> {
-        self.0.query(kernels, vectors, query)
+        let vectors = vectors.into();
+        self.read(|index| index.query(kernels, vectors, query))
     }
 
     /// The exact search, as [`Index::search_among`].
@@ -166,9 +202,8 @@ impl MappedIndex {
         threshold: Option<Threshold>,
         only: Option<&[u64]>,
     ) -> Result<Run<Vec<Vec<Hit>>>, IndexError> {
-        self.0.unless_damaged(
-            self.0.search_among(kernels, queries, metric, k, threshold, only).map_err(Into::into),
-        )
+        let queries = queries.into();
+        self.read(|index| Ok(index.search_among(kernels, queries, metric, k, threshold, only)?))
     }
 
     /// As [`Index::search_approximate`].
@@ -184,13 +219,14 @@ impl MappedIndex {
         recall: f64,
         only: Option<&[u64]>,
     ) -> Result<Run<Approximate>, IndexError> {
-        self.0.unless_damaged(self.0.search_approximate(kernels, queries, metric, k, recall, only))
+        let queries = queries.into();
+        self.read(|index| index.search_approximate(kernels, queries, metric, k, recall, only))
     }
 
     /// As [`Index::check_files`].
     #[doc(hidden)]
     pub fn check_files(&self) -> Result<(), KernelError> {
-        self.0.check_files()
+        self.current().check_files()
     }
 }
 

@@ -36,6 +36,8 @@ pub use self::bits::BitIndex;
 use self::dense_rows::DenseSegmentRows;
 pub use self::error::IndexError;
 use self::files::open_file::MappedFiles;
+pub use self::files::replacing::is_index;
+pub use self::files::saving::DerivedFile;
 pub use self::mapped::MappedIndex;
 pub use self::search::Hit;
 use self::segment::Segment;

@@ -462,7 +462,7 @@ fn files_answer_as_the_index_did_with_or_without_their_codes() {
 }
 
 #[test]
-fn damage_is_an_error_when_it_is_reached_and_never_a_wrong_answer() {
+fn damage_is_never_a_wrong_answer_and_an_error_only_in_the_index_file() {
     let values = rows(4_100, 1);
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.index");
@@ -471,7 +471,7 @@ fn damage_is_an_error_when_it_is_reached_and_never_a_wrong_answer() {
     let expected = search_mapped(&path, best(), queries).unwrap();
     for file in [path.clone(), MappedIndex::codes_path(&path)] {
         let sound = fs::read(&file).unwrap();
-        let mut unreached = 0;
+        let mut answered = 0;
         for at in
             (8..400).step_by(13).chain((400..sound.len()).step_by(sound.len() / 50)).chain([sound.len() - 1])
         {
@@ -480,19 +480,36 @@ fn damage_is_an_error_when_it_is_reached_and_never_a_wrong_answer() {
             fs::write(&file, bytes).unwrap();
             let is_named =
                 |error: IndexError| error.to_string().contains(&format!("{} is damaged", file.display()));
-            assert!(is_named(Index::open(&path).unwrap_err()), "byte {at}");
+            assert_eq!(Index::open(&path).err().map(is_named), (file == path).then_some(true), "byte {at}");
             match search_mapped(&path, best(), queries) {
                 Ok(found) => {
                     assert_eq!(found, expected, "byte {at}");
-                    unreached += 1;
+                    answered += 1;
                 }
-                Err(error) => assert!(is_named(error), "byte {at}"),
+                Err(error) => assert!(file == path && is_named(error), "byte {at}"),
             }
         }
-        // An exact search reads all blocks of codes, and few rows.
-        assert!(if file == path { unreached > 30 } else { unreached == 0 }, "{unreached}");
+        assert!(answered > 30, "{answered}");
         fs::write(&file, &sound[..sound.len() - 1]).unwrap();
-        assert!(MappedIndex::open(&path).is_err());
+        assert_eq!(MappedIndex::open(&path).is_err(), file == path);
         fs::write(&file, sound).unwrap();
     }
+}
+
+#[test]
+fn a_save_that_fails_leaves_the_old_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.index");
+    let index = trained(&rows(100, 1), Metric::Cosine);
+
+    fs::write(&path, "x,y").unwrap();
+    assert!(index.save(&path).unwrap_err().to_string().contains("is no index"));
+    assert_eq!(fs::read(&path).unwrap(), b"x,y");
+
+    fs::remove_file(&path).unwrap();
+    Index::new(DIM).unwrap().save(&path).unwrap();
+    fs::create_dir(MappedIndex::codes_path(&path)).unwrap();
+    assert!(index.save_prepared(best(), &path).is_err());
+    assert!(Index::open(&path).unwrap().is_empty());
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
 }

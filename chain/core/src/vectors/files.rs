@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crc32c::crc32c;
-use tensor_kernels::{Index, SparseVec};
+use tensor_kernels::{Index, IndexError, SparseVec};
 
 use super::columns::Columns;
 use super::label::{Kind, Label};
@@ -87,6 +87,10 @@ impl Files {
             // The same span may have had rows before.
             path.exists().then(|| fs::remove_file(path)).transpose()?;
         } else {
+            if Index::open_lazily(&path).is_err_and(|error| matches!(error, IndexError::NotAnIndex { .. })) {
+                // Only damage leaves such a file here, and saving would refuse to replace it.
+                fs::remove_file(&path)?;
+            }
             part.dense.save(&path)?;
             rows_header = header_of(&path)?;
             let (dense, saved) = open_rows(path)?;

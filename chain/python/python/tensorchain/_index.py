@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import numbers
 import os
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple, overload
+from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, overload
 
 import numpy as np
 from numpy.typing import ArrayLike, DTypeLike, NDArray
@@ -32,12 +33,17 @@ from ._inputs import (
     scipy_sparse,
     threshold_text,
 )
-from ._mapped_index import open_mapped
+from ._mapped_index import MappedFile, open_mapped
+from ._names import Names, as_names
 from ._progress import Progress, reporting
 from ._search import ApproximateNeighbors, Lists, Neighbors, padded
 from ._warn import warn
 
 _DTYPES = ("float32", "float16", "int8", "uint8")
+_NO_NAMES = "this index has no names; `add(..., names=...)` and `index build --id-column` store them"
+
+_Arguments = ParamSpec("_Arguments")
+_Result = TypeVar("_Result")
 
 
 class Training(NamedTuple):
@@ -55,6 +61,28 @@ class Training(NamedTuple):
     def method(self) -> str:
         """``lists`` or ``graph``."""
         return "lists" if self.lists else "graph"
+
+
+def _repairing(
+    method: Callable[Concatenate[Index, _Arguments], _Result],
+) -> Callable[Concatenate[Index, _Arguments], _Result]:
+    """Writes the codes or the nodes of a mapped index again if the method meets damage in them, and then repeats it."""
+
+    @functools.wraps(method)
+    def call(index: Index, /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
+        try:
+            return method(index, *args, **kwargs)
+        except _native.DamagedCodesError as error:
+            if index._file is None or not index._file.is_in_place():
+                raise
+            warn(f"the codes or nodes of {index._file.path} are damaged, and are written again")
+            repaired, file = open_mapped(index._file.path, has_damaged_codes=True)
+            if file != index._file:
+                raise error from None
+            index._index = repaired
+        return method(index, *args, **kwargs)
+
+    return call
 
 
 class Index:
@@ -93,6 +121,7 @@ class Index:
     """
 
     _columns: Sequence[str] = ()
+    _file: MappedFile | None = None
 
     def __init__(self, dim: int, *, dtype: DTypeLike | None = None, sparse: bool = False, packed: bool = False) -> None:
         name = _dtype_name(dtype, sparse=bool(sparse), packed=bool(packed))
@@ -100,37 +129,45 @@ class Index:
 
     @classmethod
     def open(cls, path: str | os.PathLike[str], *, mapped: bool = False) -> Index:
-        """Opens and verifies a saved index. Changes stay in memory until `save`.
-
-        Dense rows of 256 MiB or more are memory-mapped. Replace such a file by a rename, as `save` does. Once it has
-        been overwritten in place, as by ``cp``, calls raise OSError, and one that is running can kill the process.
+        """Reads a saved index into memory and verifies it. Changes stay in memory until `save`.
 
         Args:
             path: A file of `save` or of ``index build``.
-            mapped: Maps dense rows of any size with their lists or graph, so that the index opens at once, may exceed
+            mapped: Maps dense rows with their lists or graph instead, so that the index opens at once, may exceed
                 memory, and is shared by all processes that open it. The answers are the same. Each part is verified
-                when a search reaches it, and everything before `add`, `train` or `save`; damage raises ValueError. If
-                the second file of `save` is missing or outdated, it is written first.
+                when a search reaches it, and everything before `add`, `train` or `save`; damage raises ValueError. The
+                second file of `save` is written again if it is missing, outdated or damaged. Until it is changed, such
+                an index pickles as its path. Replace its file only by a rename, as `save` does: once that has been
+                overwritten in place, as by ``cp``, calls raise OSError, and one that is running can kill the process.
         """
         index = cls.__new__(cls)
         path = os.fspath(path)
-        index._index = open_mapped(path) if mapped else _native.Index.open(path, 0, "verified")
+        if mapped:
+            index._index, index._file = open_mapped(path)
+        else:
+            index._index = _native.Index.load(path, 0, False)
         index._columns = index._index.columns()
         if index.training and index.training.lists and _native.Index.has_outdated_codes(path):
             warn(f"{path}.codes has an earlier format, so the first searches are slower; save the index to rewrite it")
         return index
 
+    @_repairing
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the index to one file, atomically. Rust reads it too, and ``tensorchain search`` a dense one.
 
         An index with lists also writes ``path + ".codes"``, which spares `open` the preparation. One with a graph
         writes ``path + ".nodes"``, for ``mapped=True``. Both can be deleted.
 
+        Neither the names nor the codes of removed rows are saved, so a graph that has lost rows is saved as `refresh`
+        would leave it.
+
         Raises:
             FileExistsError: `path` is a file of another kind.
         """
-        self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
+        if reason := self._index.save(engine(None, "cpu"), os.fspath(path), True):
+            warn(f"the index is saved without its second file, so it opens more slowly: {reason}")
 
+    @_repairing
     def prepare(
         self, metric: str = "cosine", *, threads: int | None = None, device: str = "auto", progress: Progress = False
     ) -> None:
@@ -142,6 +179,7 @@ class Index:
         with reporting(progress, "prepare") as report:
             self._index.prepare(engine(threads, device, report), check_metric(metric, ("cosine", "dot", "l2")))
 
+    @_repairing
     def train(
         self,
         metric: str = "cosine",
@@ -152,7 +190,7 @@ class Index:
         max_k: int = 100,
         seed: int = 42,
         refresh_every: int | None = None,
-        fast_build: bool = False,
+        fast_build: bool = True,
         threads: int | None = None,
         device: str = "auto",
         progress: Progress = False,
@@ -173,8 +211,7 @@ class Index:
             seed: Chooses the sample and the first centroids, or the order in which rows join the graph.
             refresh_every: The `add`, `upsert` or `remove` that brings the changed rows to this number calls `refresh`.
                 The index then keeps `queries`, to measure on them again.
-            fast_build: Builds a large graph by ``cosine`` or ``l2`` several times as fast, in more memory. It is another
-                graph than the default one, and its searches may be slightly slower.
+            fast_build: If false, a graph is built in less memory, and takes two to three times as long.
             threads: As in `search`.
             device: As in `search`. A GPU assigns rows to the lists; a graph is built on the CPU.
             progress: As in `search`.
@@ -199,14 +236,14 @@ class Index:
             "refresh_every": None if refresh_every is None else integer("refresh_every", refresh_every, 1, 2**31 - 1),
             "fast_build": bool(fast_build),
         }
-        if warning := self._index.fast_build_warning(settings):
-            warn(warning)
         rows = None if queries is None else self._rows("queries", queries)
         with reporting(progress, "train") as report:
             self._index.train(engine(threads, device, report), settings, rows)
+        self._file = None
         if warning := self._index.training_warning():
             warn(warning)
 
+    @_repairing
     def refresh(self, *, queries: Matrix | None = None, threads: int | None = None, progress: Progress = False) -> None:
         """Brings a trained index up to date with its rows, in less time than `train` unless about half have changed.
 
@@ -223,6 +260,7 @@ class Index:
         rows = None if queries is None else self._rows("queries", queries)
         with reporting(progress, "refresh") as report:
             self._index.refresh(engine(threads, "cpu", report), rows)
+        self._file = None
 
     @property
     def training(self) -> Training | None:
@@ -255,9 +293,10 @@ class Index:
         """Whether the rows are bits, eight to a byte."""
         return self._index.packed
 
-    def ids(self) -> NDArray[np.int64]:
-        """All ids, ascending."""
-        return np.sort(self._index.ids()).view(np.int64)
+    def ids(self, *, names: Names | None = None) -> NDArray[np.int64]:
+        """All ids, or those of the rows with these `names`, ascending."""
+        ids = self._index.ids() if names is None else self._named("names", names)
+        return np.sort(ids).view(np.int64)
 
     def get(self, ids: Ids) -> Any:
         """The rows of `ids`: an array, or a SciPy CSR array for a sparse index. Raises KeyError for an unknown id."""
@@ -267,33 +306,48 @@ class Index:
         return scipy_sparse("get").csr_array(rows.values[::-1], shape=(rows.rows, rows.dim))
 
     def names(self, ids: ArrayLike) -> NDArray[np.object_]:
-        """The values that ``index build --id-column`` has stored for `ids`, as strings in an array of the same shape.
+        """The names of `ids`, from `add` or ``index build --id-column``, as strings in an array of the same shape.
 
-        An id that has none gets None: a row that was added later, an unknown id, or the -1 that pads a result.
+        An id that has none gets None: a row that was added without one, an unknown id, or the -1 that pads a result.
         """
         array = np.asarray(from_dlpack("ids", ids))
         if array.size and array.dtype.kind not in "iu":
             raise TypeError(f"ids: got dtype {array.dtype}, expected integers")
         names = self._index.names(array.astype(np.int64).ravel().tolist())
         if names is None:
-            raise ValueError("this index has no names; only `index build --id-column` stores them")
+            raise ValueError(_NO_NAMES)
         return np.array(names, object).reshape(array.shape)
 
-    def add(self, rows: Matrix, ids: Ids | None = None) -> NDArray[np.int64]:
+    def add(self, rows: Matrix, ids: Ids | None = None, *, names: Names | None = None) -> NDArray[np.int64]:
         """Adds rows under new ids, and returns the ids.
 
         By default they count on from the highest so far. A file does not record the ids of removed rows, so after
         `open` they count on from the highest that it holds.
+
+        `names` has a string or an integer for each row. Several rows may share one, as the chunks of a page do.
+
+        >>> import tensorchain as tc
+        >>> index = tc.Index(2)
+        >>> _ = index.add([[1, 0], [0, 1], [1, 1]], names=["a.html", "b.html", "b.html"])
+        >>> index.names(index.search([0, 2], k=1, exclude_names="b.html")[0]).tolist()
+        [['a.html']]
+        >>> index.remove(names="b.html")
+        2
         """
-        return self._add(rows, None if ids is None else _ordered(ids), replace=False)
+        return self._add(rows, None if ids is None else _ordered(ids), names, replace=False)
 
-    def upsert(self, rows: Matrix, ids: Ids) -> None:
-        """Adds the rows whose ids are new, and replaces the others."""
-        self._add(rows, _ordered(ids), replace=True)
+    def upsert(self, rows: Matrix, ids: Ids, *, names: Names | None = None) -> None:
+        """Adds the rows whose ids are new, and replaces the others. Without `names`, those keep their names."""
+        self._add(rows, _ordered(ids), names, replace=True)
 
-    def remove(self, ids: Ids) -> int:
-        """Removes rows, and returns how many of the ids were present."""
-        removed = self._index.remove(as_ids("ids", ids))
+    def remove(self, ids: Ids | None = None, *, names: Names | None = None) -> int:
+        """Removes the rows with these ids or these names, and returns how many there were."""
+        listed = self._with_named("ids", ids, "names", names)
+        if listed is None:
+            raise TypeError("remove: expected ids or names")
+        removed = self._index.remove(as_ids("ids", listed))
+        if removed:
+            self._file = None
         self._refresh_if_due()
         return removed
 
@@ -306,6 +360,8 @@ class Index:
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
+        only_names: Names | None = None,
+        exclude_names: Names | None = None,
         filter: IdFilter | None = None,
         recall: None = None,
         threads: int | None = None,
@@ -322,6 +378,8 @@ class Index:
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
+        only_names: Names | None = None,
+        exclude_names: Names | None = None,
         filter: IdFilter | None = None,
         recall: float,
         threads: int | None = None,
@@ -329,6 +387,7 @@ class Index:
         progress: Progress = False,
     ) -> ApproximateNeighbors: ...
 
+    @_repairing
     def search(
         self,
         queries: Matrix,
@@ -337,6 +396,8 @@ class Index:
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
+        only_names: Names | None = None,
+        exclude_names: Names | None = None,
         filter: IdFilter | None = None,
         recall: float | None = None,
         threads: int | None = None,
@@ -346,7 +407,8 @@ class Index:
         """As `tensorchain.search`, with ties by the lower id. The `metric` is by default that of `train`, or ``cosine``.
 
         `only` restricts the search to these ids before ranking, so it finds `k` rows whenever that many are allowed.
-        `exclude` leaves ids out in the same way. For many searches with the same ids, an `IdFilter` is faster.
+        `exclude` leaves ids out in the same way, and `only_names` and `exclude_names` add the rows with these names
+        to either. For many searches with the same ids, an `IdFilter` is faster.
 
         With `recall`, a trained index searches only so much of its lists or its graph that it finds that share of the
         true neighbours on average. The scores are exact, and the result says which recall was measured.
@@ -360,6 +422,8 @@ class Index:
             self._check_exact(metric)
         elif type(recall) is not float and (isinstance(recall, bool) or not isinstance(recall, numbers.Real)):
             raise TypeError(f"recall: got {recall!r}, expected a number above 0 and at most 1")
+        only = self._with_named("only", only, "only_names", only_names)
+        exclude = self._with_named("exclude", exclude, "exclude_names", exclude_names)
         ids = among(only, exclude, filter)
         # Even a silent `with` would slow a single query measurably.
         if progress is False:
@@ -373,6 +437,7 @@ class Index:
         found.recall, found.lists, found.beam, found.exact, found.stale = probing
         return found
 
+    @_repairing
     def range_search(
         self,
         queries: Matrix,
@@ -381,6 +446,8 @@ class Index:
         *,
         only: Ids | None = None,
         exclude: Ids | None = None,
+        only_names: Names | None = None,
+        exclude_names: Names | None = None,
         filter: IdFilter | None = None,
         threads: int | None = None,
         device: str = "auto",
@@ -391,6 +458,8 @@ class Index:
         wanted = (metric, threshold_text(threshold, metric))
         rows = self._rows("queries", queries, wide=metric == "l2")
         self._check_exact(metric)
+        only = self._with_named("only", only, "only_names", only_names)
+        exclude = self._with_named("exclude", exclude, "exclude_names", exclude_names)
         ids = among(only, exclude, filter)
         with reporting(progress, "range_search") as report:
             return self._index.within(engine(threads, device, report), rows, wanted, ids)
@@ -409,26 +478,34 @@ class Index:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {"next_id": self._index.next_id(), "columns": list(self._columns)}
-        if self.training or self.dtype != np.float32:
+        if self._file is not None and self._file.is_in_place():
+            return {**state, "path": self._file.path, "digest": self._file.digest}
+        if self.training or self.dtype != np.float32 or self._index.names([]) is not None:
             with tempfile.TemporaryDirectory() as folder:
-                self._index.save(None, str(path := Path(folder, "index")))
+                self._index.save(engine(None, "cpu"), str(path := Path(folder, "index")), False)
                 return {**state, "file": path.read_bytes()}
         ids = np.sort(self._index.ids())
         return {**state, "dim": self.dim, "ids": ids, "values": self._stored(ids).values}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        if "file" in state:
+        if "path" in state:
+            self._index, self._file = open_mapped(state["path"])
+            if self._file.digest != state["digest"]:
+                raise ValueError(
+                    f"{state['path']} is no longer the file that this index had mapped when it was pickled"
+                )
+        elif "file" in state:
             # The file is loaded if memory allows, because Windows and NFS cannot delete one that is mapped.
             with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
                 path = Path(folder, "index")
                 path.write_bytes(state["file"])
-                self._index = _native.Index.open(str(path), state["next_id"], "temporary")
+                self._index = _native.Index.load(str(path), state["next_id"], True)
             if os.path.exists(folder):
                 warn(f"the temporary copy in {folder} could not be removed; delete it when this process has ended")
         else:
             rows = Rows("rows", len(state["ids"]), state["dim"], state["values"])
             self._index = _native.Index(rows.dim, rows.is_sparse, False, "float32", state["next_id"])
-            self._index.add(rows, state["ids"], False)
+            self._index.add(rows, state["ids"], False, None)
         self._columns = self._index.columns()
         # Pickles of earlier releases have no names.
         self._name_columns(state.get("columns", []))
@@ -478,15 +555,37 @@ class Index:
             return Rows("rows", len(ids), self.dim, arrays)
         return Rows("rows", len(ids), self.dim, arrays[2].reshape(-1, self.dim).astype(self.dtype, copy=False))
 
-    def _add(self, data: Matrix, ids: NDArray[np.uint64] | None, replace: bool) -> NDArray[np.int64]:
+    @_repairing
+    def _add(
+        self, data: Matrix, ids: NDArray[np.uint64] | None, names: Names | None, replace: bool
+    ) -> NDArray[np.int64]:
         data = components("rows", data, self._columns)
         rows = self._rows("rows", data, narrow=self._index.dtype != "float32", wide=True)
         if ids is not None and len(ids) != rows.rows:
             raise ValueError(f"ids: got {len(ids)}, expected {rows.rows}, one for each row")
-        added = self._index.add(rows, ids, replace).view(np.int64)
+        if isinstance(names, (set, frozenset)) and len(names) > 1:
+            raise ValueError("names: got a set, which has no order; pass a list with the name of each row")
+        texts = None if names is None else as_names("names", names)
+        if texts is not None and len(texts) != rows.rows:
+            raise ValueError(f"names: got {len(texts)}, expected {rows.rows}, one for each row")
+        added = self._index.add(rows, ids, replace, texts).view(np.int64)
+        self._file = None
         self._name_columns(column_names(data))
         self._refresh_if_due()
         return added
+
+    def _named(self, argument: str, names: Names) -> NDArray[np.uint64]:
+        ids = self._index.named(as_names(argument, names))
+        if ids is None and len(self):
+            raise ValueError(f"{argument}: {_NO_NAMES}")
+        return np.unique(np.empty(0, np.uint64) if ids is None else ids)
+
+    def _with_named(self, of_ids: str, ids: Ids | None, of_names: str, names: Names | None) -> Ids | None:
+        """The ids of one argument, together with those of the names in another."""
+        if names is None:
+            return ids
+        named = self._named(of_names, names)
+        return named if ids is None else np.union1d(as_ids(of_ids, ids), named)
 
     def _refresh_if_due(self) -> None:
         """The change has succeeded, so a failure here is only a warning."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from typing import NamedTuple
 
 from . import _native
 from ._engine import engine
@@ -14,19 +16,33 @@ if sys.platform != "win32":
     import fcntl
 
 
-def open_mapped(path: str) -> _native.Index:
-    with _one_at_a_time(path):
-        index = _native.Index.open(path, 0, "mapped")
-        if not index.lacks_codes():
-            return index
+class MappedFile(NamedTuple):
+    """The file that an unchanged index has mapped."""
 
-        # Its copy of the graph need not be in memory beside the next one.
-        del index
+    path: str
+    """Absolute."""
+    digest: str
+
+    def is_in_place(self) -> bool:
+        """Whether the path still leads to this content."""
         try:
-            _native.Index.rewrite_codes(engine(None, "cpu"), path)
-        except OSError as error:
-            warn(f"{error}; without that file, each process loads a graph, and lists read all rows")
-        return _native.Index.open(path, 0, "mapped")
+            return _native.Index.map(self.path)[1] == self.digest
+        except (OSError, ValueError):
+            return False
+
+
+def open_mapped(path: str, *, has_damaged_codes: bool = False) -> tuple[_native.Index, MappedFile]:
+    with _one_at_a_time(path):
+        index, digest = _native.Index.map(path)
+        if has_damaged_codes or index.lacks_codes():
+            # Its copy of the graph need not be in memory beside the next one.
+            del index
+            try:
+                _native.Index.rewrite_codes(engine(None, "cpu"), path)
+            except OSError as error:
+                warn(f"{error}; without that file, each process loads a graph, and lists read all rows")
+            index, digest = _native.Index.map(path)
+    return index, MappedFile(os.path.abspath(path), digest)
 
 
 @contextmanager

@@ -1,11 +1,9 @@
 //! The same operations on an index of dense rows, of sparse rows and of bits.
 
-use std::path::Path;
 use std::time::Duration;
 
-use tensor_datasets::files::{Origin, fits_in_memory};
 use tensor_kernels::searching::Probing;
-use tensor_kernels::{BitIndex, IndexError, Kernels, Query, RowType, Run, RunInfo, SparseBatch, SparseIndex};
+use tensor_kernels::{BitIndex, Kernels, Query, RowType, Run, RunInfo, SparseBatch, SparseIndex};
 
 use super::filter::Among;
 use crate::error::{Error, Result};
@@ -36,39 +34,7 @@ macro_rules! either {
 }
 pub(super) use either;
 
-/// How a file is opened.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Opening {
-    Verified,
-    /// It is loaded whatever its size, unless memory is short.
-    Temporary,
-    /// Each part is verified when it is read.
-    Mapped,
-}
-
 impl Kind {
-    pub(super) fn open(path: &Path, opening: Opening) -> Result<Self> {
-        // Mapped pages can be dropped under a memory limit. The factor leaves room for the codes.
-        let fits = || path.metadata().is_ok_and(|file| fits_in_memory(file.len().saturating_mul(2)));
-        let dense = match opening {
-            Opening::Mapped => tensor_kernels::Index::open_lazily(path),
-            _ if !fits() => tensor_kernels::Index::open_mapped(path),
-            Opening::Temporary => tensor_kernels::Index::open_loaded(path),
-            Opening::Verified => tensor_kernels::Index::open_as_stored(path),
-        };
-        Ok(match dense {
-            Err(IndexError::WrongKind { .. }) if opening == Opening::Mapped => {
-                let path = path.display();
-                return Err(Error::value(format!(
-                    "{path} holds sparse or packed rows; only dense ones can be mapped"
-                )));
-            }
-            Err(IndexError::WrongKind { kind: "BitIndex", .. }) => Self::Bits(BitIndex::open(path)?),
-            Err(IndexError::WrongKind { .. }) => Self::Sparse(SparseIndex::open(path)?),
-            dense => Self::Dense(Box::new(dense?)),
-        })
-    }
-
     pub(super) const fn row_type(&self) -> RowType {
         match self {
             Self::Dense(index) => index.row_type(),
@@ -124,24 +90,17 @@ impl Kind {
         }
     }
 
-    pub(super) fn attach(&mut self, bytes: &[u8]) -> Result<()> {
+    /// An index of bits has no attachment.
+    pub(super) fn attach(&mut self, bytes: &[u8]) {
         match self {
             Self::Dense(index) => index.attach(bytes),
             Self::Sparse(index) => index.attach(bytes),
-            Self::Bits(_) => return Err(Error::value("packed rows have no names of columns")),
+            Self::Bits(_) => {}
         }
-        Ok(())
     }
 
-    /// The attachment with these names of the columns.
-    pub(super) fn attachment_with(&self, columns: &[String]) -> Result<Vec<u8>> {
-        let origin = Origin::decode(self.attachment());
-        let ids = Vec::from_iter((0..origin.named_rows()).map(|row| origin.id(row).unwrap_or_default()));
-        let with = |columns| Origin::encode_borrowed(columns, origin.id_column(), &ids);
-        if !self.attachment().is_empty() && self.attachment() != with(origin.columns()) {
-            return Err(Error::value("another program has attached its own data to this index"));
-        }
-        Ok(with(columns))
+    pub(super) fn contains(&self, id: u64) -> bool {
+        either!(self, index => index.contains(id))
     }
 
     pub(super) fn ids(&self) -> Vec<u64> {

@@ -1,28 +1,30 @@
 //! An index of dense rows, sparse rows or bits that Python threads can share.
 
+mod files;
 mod filter;
 mod kind;
+mod names;
 mod training;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use numpy::{IntoPyArray, PyArray1, PyArrayDyn, PyReadonlyArray1, PyUntypedArrayMethods};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tensor_datasets::files::Origin;
-use tensor_datasets::files::OutputKind;
+use tensor_kernels::internal::files::DerivedFile;
 use tensor_kernels::searching::Probing;
 use tensor_kernels::{BitIndex, Kernels, MappedIndex, SparseIndex};
 
 use self::filter::PyAmong;
 pub(crate) use self::filter::{IdFilter, plain_ids};
-use self::kind::{Kind, Opening, Request, either};
+use self::kind::{Kind, Request, either};
+use self::names::{Names, check_can_name};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::fork_lock::ForkLock;
 use crate::memory::{check_bytes, check_results};
-use crate::outputs::check_replaces;
 use crate::rows::{PyRows, Rows};
 use crate::search::{Lists, PyLists, PyMatrices};
 
@@ -34,6 +36,7 @@ struct State {
     kind: Kind,
     /// Above every id that the index has held.
     next_id: u64,
+    names: Names,
 }
 
 /// The lock is only ever waited for without the GIL, so that a thread waiting for it does not stop the interpreter.
@@ -69,7 +72,16 @@ impl Index {
             sparse: matches!(kind, Kind::Sparse(_)),
             packed: matches!(kind, Kind::Bits(_)),
             dtype: kind.row_type().to_string(),
-            state: ForkLock::new(State { kind, next_id }),
+            state: ForkLock::new(State { kind, next_id, names: Names::default() }),
+        }
+    }
+
+    fn of_file(kind: Kind, path: &Path, next_id: u64) -> Result<Self> {
+        match kind.highest_id() {
+            Some(id) if id > MAX_ID => {
+                Err(Error::value(format!("{}: got the id {id}, expected at most {MAX_ID}", path.display())))
+            }
+            highest => Ok(Self::of(kind, highest.map_or(0, |id| id + 1).max(next_id))),
         }
     }
 
@@ -85,6 +97,20 @@ impl Index {
         call: impl FnOnce(&Kind) -> Result<T> + Send,
     ) -> Result<T> {
         self.read(py, |state| state.kind.guarded(|| call(&state.kind)))?
+    }
+
+    /// The same for a call that reads the names of rows. `None` if the index has none.
+    fn read_names<T: Send>(
+        &self,
+        py: Python<'_>,
+        call: impl for<'a> FnOnce(&'a State, &Origin<'a>) -> T + Send,
+    ) -> Result<Option<T>> {
+        self.read(py, |state| {
+            state.kind.guarded(|| {
+                let origin = Origin::decode(state.kind.attachment());
+                Ok(state.names.are_any(&origin).then(|| call(state, &origin)))
+            })
+        })?
     }
 
     fn search(
@@ -125,22 +151,16 @@ impl Index {
     }
 
     #[staticmethod]
-    fn open(py: Python<'_>, path: PathBuf, next_id: u64, how: &str) -> Result<Self> {
-        let opening = match how {
-            "mapped" => Opening::Mapped,
-            "temporary" => Opening::Temporary,
-            _ => Opening::Verified,
-        };
+    fn load(py: Python<'_>, path: PathBuf, next_id: u64, is_private: bool) -> Result<Self> {
+        py.detach(|| Self::of_file(Kind::load(&path, is_private)?, &path, next_id))
+    }
+
+    /// Also returns the digest of the file.
+    #[staticmethod]
+    fn map(py: Python<'_>, path: PathBuf) -> Result<(Self, String)> {
         py.detach(|| {
-            let kind = Kind::open(&path, opening)?;
-            let next_id = next_id.max(Origin::decode(kind.attachment()).named_rows());
-            match kind.highest_id() {
-                Some(id) if id > MAX_ID => Err(Error::value(format!(
-                    "{}: got the id {id}, expected at most {MAX_ID}",
-                    path.display()
-                ))),
-                highest => Ok(Self::of(kind, highest.map_or(0, |id| id + 1).max(next_id))),
-            }
+            let (kind, digest) = Kind::map(&path)?;
+            Ok((Self::of_file(kind, &path, 0)?, digest))
         })
     }
 
@@ -158,15 +178,28 @@ impl Index {
         self.read(py, |state| state.kind.dense().is_ok_and(tensor_kernels::Index::lacks_codes))
     }
 
-    fn save(&self, py: Python<'_>, engine: Option<&Engine>, path: PathBuf) -> Result<()> {
-        check_replaces(OutputKind::Index, &path)?;
-        let Some(engine) = engine else {
-            return Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))??);
-        };
-        let state = self.state.reader(py)?;
-        engine.run_any(py, usize::MAX, |kernels| {
-            Ok((state.lock().kind.dense()?.save_prepared(kernels, path)?, None))
-        })
+    /// Returns why the codes or the nodes were not written, if they were wanted.
+    fn save(
+        &self,
+        py: Python<'_>,
+        engine: &Engine,
+        path: PathBuf,
+        with_codes: bool,
+    ) -> Result<Option<String>> {
+        let derived = if with_codes { DerivedFile::IfPossible } else { DerivedFile::Omitted };
+        // Another thread may change the names between their storing and the saving.
+        loop {
+            let state = self.state.reader(py)?;
+            let saved = engine.run_any(py, usize::MAX, |kernels| {
+                let State { kind, names, .. } = &*state.lock();
+                let is_ready = kind.guarded(|| Ok(names.are_stored(kind)))?;
+                Ok((is_ready.then(|| kind.save(kernels, &path, derived)).transpose()?, None))
+            })?;
+            if let Some(reason) = saved {
+                return Ok(reason.map(|error| error.to_string()));
+            }
+            self.write(py, |State { kind, names, .. }| names.store(kind, None))??;
+        }
     }
 
     fn prepare(&self, py: Python<'_>, engine: &Engine, metric: &str) -> Result<()> {
@@ -223,10 +256,6 @@ impl Index {
         self.read(py, |state| state.kind.is_refresh_due())
     }
 
-    fn fast_build_warning(&self, py: Python<'_>, settings: training::Settings) -> Result<Option<String>> {
-        Ok(settings.options(None)?.fast_build_warning(self.count(py)?, self.dim))
-    }
-
     fn training_warning(&self, py: Python<'_>) -> Result<Option<&'static str>> {
         self.read(py, |state| state.kind.dense().ok()?.training_warning())
     }
@@ -246,22 +275,25 @@ impl Index {
 
     /// Stores the names where `index build` does, so that the commands match tables by them too.
     fn name_columns(&self, py: Python<'_>, columns: Vec<String>) -> Result<()> {
-        self.write(py, |State { kind, .. }| {
-            let attachment = kind.guarded(|| kind.attachment_with(&columns))?;
-            kind.attach(&attachment)
-        })?
+        self.write(py, |State { kind, names, .. }| names.store(kind, Some(&columns)))?
     }
 
-    /// The names that `index build --id-column` has stored for these ids; `None` if the index has none.
+    /// The names of these ids; `None` if the index has no names.
     fn names(&self, py: Python<'_>, ids: Vec<i64>) -> Result<Option<Vec<Option<String>>>> {
-        self.read_stored(py, |kind| {
-            let Kind::Dense(index) = kind else { return Ok(None) };
-            let origin = Origin::decode(index.attachment());
-            let name = |id: i64| {
-                origin.id(u64::try_from(id).ok().filter(|&id| index.contains(id))?).map(str::to_owned)
-            };
-            Ok(origin.id_column().map(|_| ids.into_iter().map(name).collect()))
+        self.read_names(py, |State { kind, names, .. }, origin| {
+            let name = |id: i64| names.of(origin, u64::try_from(id).ok().filter(|&id| kind.contains(id))?);
+            ids.into_iter().map(|id| name(id).map(str::to_owned)).collect()
         })
+    }
+
+    /// The ids of the rows with these names; `None` if the index has no names.
+    fn named<'py>(&self, py: Python<'py>, wanted: Vec<String>) -> Result<Option<Bound<'py, PyArray1<u64>>>> {
+        let ids = self.read_names(py, |State { kind, names, .. }, origin| {
+            Vec::from_iter(
+                wanted.iter().flat_map(|name| names.rows(origin, name)).filter(|&id| kind.contains(id)),
+            )
+        })?;
+        Ok(ids.map(|ids| ids.into_pyarray(py)))
     }
 
     fn count(&self, py: Python<'_>) -> Result<usize> {
@@ -273,7 +305,7 @@ impl Index {
     }
 
     fn contains(&self, py: Python<'_>, id: u64) -> Result<bool> {
-        self.read(py, |state| either!(&state.kind, index => index.contains(id)))
+        self.read(py, |state| state.kind.contains(id))
     }
 
     fn ids<'py>(&self, py: Python<'py>) -> Result<Bound<'py, PyArray1<u64>>> {
@@ -337,6 +369,7 @@ impl Index {
         rows: PyRows<'py>,
         ids: Option<PyReadonlyArray1<'py, u64>>,
         replace: bool,
+        new_names: Option<Vec<String>>,
     ) -> Result<Bound<'py, PyArray1<u64>>> {
         let rows = rows.borrow()?;
         let ids = ids.as_ref().map(PyReadonlyArray1::as_slice).transpose()?;
@@ -346,12 +379,17 @@ impl Index {
             self.read(py, |state| state.kind.row_type().bytes())?
         };
         check_bytes(rows.work() * word_bytes, "the rows")?;
-        let ids = self.write(py, |State { kind, next_id }| {
+        let ids = self.write(py, |State { kind, next_id, names }| {
             let ids = ids.map_or_else(|| (*next_id..).take(rows.count).collect(), <[u64]>::to_vec);
             let end = ids.iter().max().map_or(0, |id| id.saturating_add(1));
             if end > MAX_ID + 1 {
                 return Err(Error::value(format!("no ids are left after {MAX_ID}; pass ids")));
             }
+            if new_names.is_some() {
+                check_can_name(kind)?;
+            }
+            // A file of an earlier release may still have the names of removed rows.
+            names.forget(kind, ids.iter().copied().filter(|&id| !kind.contains(id)))?;
             match (kind, replace) {
                 (Kind::Dense(index), false) => index.add_any(&ids, rows.searchable()?),
                 (Kind::Dense(index), true) => index.upsert_any(&ids, rows.searchable()?),
@@ -360,6 +398,9 @@ impl Index {
                 (Kind::Bits(index), false) => index.add(&ids, rows.bits()?),
                 (Kind::Bits(index), true) => index.upsert(&ids, rows.bits()?),
             }?;
+            for (&id, name) in ids.iter().zip(new_names.unwrap_or_default()) {
+                names.set(id, Some(name));
+            }
             *next_id = end.max(*next_id);
             Ok(ids)
         })??;
@@ -367,8 +408,11 @@ impl Index {
     }
 
     fn remove(&self, py: Python<'_>, ids: PyReadonlyArray1<'_, u64>) -> Result<usize> {
-        let ids = ids.as_slice()?.iter();
-        self.write(py, |state| either!(&mut state.kind, index => ids.filter(|&&id| index.remove(id)).count()))
+        let ids = ids.as_slice()?.iter().copied();
+        self.write(py, |State { kind, names, .. }| {
+            names.forget(kind, ids.clone())?;
+            Ok(either!(kind, index => ids.filter(|&id| index.remove(id)).count()))
+        })?
     }
 
     /// Whether [`nearest`](Self::nearest) can read an array as it is. Checking that in Python takes longer.

@@ -2,9 +2,10 @@
 
 use std::num::NonZeroU32;
 
+use pyo3::exceptions::PyMemoryError;
 use pyo3::prelude::*;
 use tensor_datasets::tasks::with_memory_budget;
-use tensor_kernels::{DenseView, Kernels, TrainMethod, TrainOptions};
+use tensor_kernels::{DenseView, IndexError, KernelError, Kernels, TrainMethod, TrainOptions};
 
 use super::State;
 use crate::error::{Error, Result};
@@ -41,9 +42,21 @@ impl Settings {
 }
 
 pub(super) fn train(turn: &Turn<'_, State>, kernels: &Kernels, options: &TrainOptions<'_>) -> Result<()> {
-    let snapshot = turn.read().kind.dense()?.snapshot();
+    let (snapshot, is_built_fast) = {
+        let state = turn.read();
+        let index = state.kind.dense()?;
+        (index.snapshot(), options.is_built_fast(index.len(), index.dim()))
+    };
     let share = if options.method == TrainMethod::Lists { LISTS_SHARE } else { 1.0 };
-    let trained = snapshot.train(&with_memory_budget(&kernels.part(share)), options)?;
+    let trained =
+        snapshot.train(&with_memory_budget(&kernels.part(share)), options).map_err(|error| match error {
+            IndexError::Input(KernelError::OverBudget { .. } | KernelError::OutOfMemory { .. })
+                if is_built_fast =>
+            {
+                Error::from(PyMemoryError::new_err(format!("{error}; fast_build=False needs less")))
+            }
+            error => error.into(),
+        })?;
     trained.prepare(kernels)?;
     Ok(turn.write().kind.dense_mut()?.adopt(trained)?)
 }

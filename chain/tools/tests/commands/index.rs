@@ -95,19 +95,30 @@ fn narrow_rows_give_the_same_answers_from_a_smaller_file() {
 }
 
 #[test]
-fn a_fast_build_is_for_graphs_by_cosine_or_distance() {
+fn a_graph_is_built_fast_by_default() {
     let dir = Workdir::new();
     let row = |n: usize| std::array::from_fn::<f32, 16, _>(|at| ((16 * n + at).pow(2) % 10_007) as f32);
     dir.matrix("rows", &Vec::from_iter((0..6_000).map(row)));
     let build = |flags: &str| {
-        let (_, notices) = dir.ok(&format!("index build rows.npy --method graph --out a.index {flags}"));
-        (fs::read(dir.path("a.index")).unwrap(), notices)
+        dir.ok(&format!("index build rows.npy --method graph --out a.index {flags}"));
+        fs::read(dir.path("a.index")).unwrap()
     };
 
-    assert!(build("--fast-build").0 != build("--metric cosine").0);
-    let (by_dot, notices) = build("--metric dot --fast-build");
-    assert!(by_dot == build("--metric dot").0 && notices.contains("cosine or l2"), "{notices}");
-    dir.fails("index build rows.npy --fast-build --out a.index", 2, "needs --method graph");
+    assert!(build("") == build("--fast-build") && build("") != build("--fast-build=false"));
+}
+
+#[test]
+fn an_index_of_bytes_takes_symmetric_codes_for_the_cosine() {
+    let dir = Workdir::new();
+    let row = |n: usize| std::array::from_fn::<f32, 16, _>(|at| ((16 * n + at).pow(2) as f32).sin());
+    dir.matrix("rows", &Vec::from_iter((0..200).map(row)));
+    dir.ok("quantize rows.npy --out int8.npz");
+    dir.ok("index build int8.npz --dtype int8 --out a.index");
+
+    dir.ok("search a.index rows.npy --out indexed.csv");
+    dir.ok("search int8.npz rows.npy --out direct.csv");
+    assert_eq!(dir.read("indexed.csv"), dir.read("direct.csv"));
+    dir.fails("index build int8.npz --dtype int8 --metric l2 --out a.index", 1, "use --dtype float16");
 }
 
 #[test]

@@ -10,11 +10,11 @@ use crc32c::{crc32c, crc32c_append};
 use super::BitIndex;
 use super::rows::BitSegmentRows;
 use crate::index::IndexError;
-use crate::index::files::atomic::save;
 use crate::index::files::file::{
     BITS_MAGIC, HEADER_BYTES, Header, VERSION, WRITE_BUFFER_BYTES, check_len, damaged, read_array,
     read_header, read_ids, require_little_endian,
 };
+use crate::index::files::replacing::save;
 use crate::index::segment::Segment;
 
 impl BitIndex {

@@ -10,15 +10,15 @@ use crc32c::{crc32c, crc32c_append};
 
 use super::checked_range::CheckedRange;
 use super::file::{Header, read_array};
-use super::open_file::{MappedFiles, OpenFile};
+use super::open_file::{Access, MappedFiles, OpenFile};
 use crate::dense::bands::{BAND, Codes, Encoder, MAX_DIM, Matrix, Members, Profile, Projection, bands};
-use crate::index::IndexError;
 use crate::planner::ivf::Centroids;
 use crate::planner::{Context, Prepared};
 use crate::platform::aligned::AlignedBuf;
 use crate::types::{Bytes, SearchRows};
 
-const MAGIC: [u8; 8] = *b"TCCODES\0";
+pub(super) const MAGIC: [u8; 8] = *b"TCCODES\0";
+pub(super) const INDEX_HEADER_AT: usize = std::mem::offset_of!(CodesHeader, index);
 const VERSION: u32 = 2;
 /// Bytes of blocks that are coded and written at a time.
 const WRITTEN_AT_ONCE: usize = 8 << 20;
@@ -121,26 +121,19 @@ pub(in crate::index) fn is_outdated(index_path: &Path) -> bool {
 }
 
 /// What the codes file of an index holds, and the checksums of its blocks, which are not verified yet. `None` if there
-/// is no such file, or it is of another index or version.
-pub(in crate::index) fn read(
+/// is no such file that can be read, or it is damaged, or of another index or version.
+pub(super) fn read(
     index_path: &Path,
     index: &Header,
     centroids: &Arc<Centroids>,
-    maps_from: u64,
+    access: Access,
     mapped: &mut MappedFiles,
-) -> Result<Option<(Prepared, Vec<u32>)>, IndexError> {
+) -> Option<(Prepared, Vec<u32>)> {
     let path = path_of(index_path);
-    let read = File::open(&path).and_then(|file| {
-        let mut file = OpenFile::new(file, &path, maps_from)?;
-        let content = read_file(&mut file, index, centroids)?;
-        mapped.add(file);
-        Ok(content)
-    });
-    read.or_else(|error| match error.kind() {
-        io::ErrorKind::NotFound => Ok(None),
-        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Err(IndexError::DamagedCodes { path }),
-        _ => Err(IndexError::Io { action: "open", path, error }),
-    })
+    let mut file = OpenFile::new(File::open(&path).ok()?, &path, access).ok()?;
+    let content = read_file(&mut file, index, centroids).ok()?;
+    mapped.add(file);
+    content
 }
 
 fn read_file(

@@ -23,6 +23,8 @@ pub(super) const GRAPH_VERSION: u32 = 3;
 pub(super) const UPKEEP_VERSION: u32 = 4;
 /// Of one whose rows are narrower than f32. It has the [layout](Header::layout) of an earlier version.
 pub(super) const NARROW_VERSION: u32 = 5;
+/// Of one that also has the [limits](super::limits_file) of its calibration. Its rows may have any type.
+pub(super) const LIMITS_VERSION: u32 = 6;
 /// The bit of [`Header::nnz`] for [`has_copies`](crate::index::trained::lists::IvfLists::has_copies).
 pub(super) const HAS_COPIES: u32 = 1 << 31;
 /// The metrics of a training, by their numbers in the header.
@@ -67,14 +69,14 @@ impl Header {
 
     /// The version up to 4 that says which parts a dense file has.
     pub(super) fn layout(&self) -> u32 {
-        if self.version == NARROW_VERSION { self.layout.into() } else { self.version }
+        if self.version >= NARROW_VERSION { self.layout.into() } else { self.version }
     }
 
     /// Sets the version of a dense file.
-    pub(super) fn set_format(&mut self, layout: u32, row_type: RowType) {
+    pub(super) fn set_format(&mut self, layout: u32, row_type: RowType, has_limits: bool) {
         self.version = layout;
-        if row_type != RowType::Float32 {
-            self.version = NARROW_VERSION;
+        if has_limits || row_type != RowType::Float32 {
+            self.version = if has_limits { LIMITS_VERSION } else { NARROW_VERSION };
             self.layout = layout as u8;
             self.row_type = RowType::ALL.iter().take_while(|&&other| other != row_type).count() as u8;
         }
@@ -84,6 +86,10 @@ impl Header {
         match self.version {
             NARROW_VERSION => {
                 self.row_type() != RowType::Float32 && (VERSION..NARROW_VERSION).contains(&self.layout())
+            }
+            LIMITS_VERSION => {
+                usize::from(self.row_type) < RowType::ALL.len()
+                    && (TRAINED_VERSION..NARROW_VERSION).contains(&self.layout())
             }
             _ => self.row_type == 0 && self.layout == 0,
         }
@@ -132,7 +138,7 @@ pub(in crate::index) fn read_header(file: &File, path: &Path, magic: [u8; 8]) ->
     }
 
     let supported = match magic {
-        MAGIC => NARROW_VERSION,
+        MAGIC => LIMITS_VERSION,
         SPARSE_MAGIC => TRAINED_VERSION,
         _ => VERSION,
     };

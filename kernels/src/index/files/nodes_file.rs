@@ -1,7 +1,7 @@
 //! The file next to an index that holds what [mapping](crate::graph::MappedArrays) its graph needs. It can be rebuilt,
 //! so it is never migrated.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -12,13 +12,14 @@ use crc32c::{crc32c, crc32c_append};
 use super::checked_range::CheckedRange;
 use super::file::{Header, read_array};
 use super::graph_file::{Front, GraphHeader, GraphStamp, mismatch};
-use super::open_file::{MAP_ALL, MappedFiles, OpenFile};
+use super::open_file::{Access, MappedFiles, OpenFile};
 use crate::graph::{Graph, GraphCounts, MappedArrays, NodeArray, TABLES};
 use crate::index::IndexError;
 use crate::platform::isa::Level;
 use crate::types::Bytes;
 
-const MAGIC: [u8; 8] = *b"TCNODES\0";
+pub(super) const MAGIC: [u8; 8] = *b"TCNODES\0";
+pub(super) const INDEX_HEADER_AT: usize = std::mem::offset_of!(NodesHeader, index);
 const VERSION: u32 = 1;
 const HEADER_BYTES: u64 = size_of::<NodesHeader>() as u64;
 
@@ -73,23 +74,6 @@ pub(super) fn write(
     parts.try_for_each(|part| file.write_all(part))
 }
 
-/// Removes the file beside an index that has no graph any more, because it reveals the rows of the earlier one. Any
-/// other file of that name stays.
-pub(in crate::index) fn remove(index: &Path) -> Result<(), IndexError> {
-    let path = path_of(index);
-    let is_ours = path.is_file()
-        && File::open(&path)
-            .and_then(|file| read_array::<u8>(&file, MAGIC.len()))
-            .is_ok_and(|head| head == MAGIC);
-    if !is_ours {
-        return Ok(());
-    }
-    fs::remove_file(&path).or_else(|error| match error.kind() {
-        io::ErrorKind::NotFound => Ok(()),
-        _ => Err(IndexError::Io { action: "remove", path, error }),
-    })
-}
-
 /// A graph in an index file whose length has been checked.
 pub(super) struct StoredGraph<'a> {
     pub(in crate::index) path: &'a Path,
@@ -101,21 +85,14 @@ pub(super) struct StoredGraph<'a> {
 }
 
 impl StoredGraph<'_> {
-    /// Maps it from the `index` file and its nodes. `None`, with the position of the handle unchanged, if these are
-    /// missing or of another index or version.
+    /// Maps it from the `index` file and its nodes. `None` if these are missing, damaged, or of another index or version.
     pub(in crate::index) fn map(
         &self,
         index: &mut OpenFile,
         mapped: &mut MappedFiles,
     ) -> Result<Option<Graph>, IndexError> {
         let path = path_of(self.path);
-        let failed = |error: io::Error| match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-                IndexError::DamagedCodes { path: path.clone() }
-            }
-            _ => IndexError::opening(&path, error),
-        };
-        let Some((mut file, header)) = self.open_nodes(&path).map_err(failed)? else { return Ok(None) };
+        let Ok((mut file, header)) = self.open_nodes(&path) else { return Ok(None) };
         if header.graph.front_crc != self.front.crc {
             return Err(mismatch(self.path));
         }
@@ -128,30 +105,21 @@ impl StoredGraph<'_> {
                 .part(range.start, range.end - range.start)
                 .map_err(|error| IndexError::opening(self.path, error))
         };
-        let arrays = self.map_nodes(&mut file, &header, [part(bytes)?, part(edges)?]).map_err(failed)?;
-        mapped.add(file);
-
-        let graph = arrays.into_graph(self.path, metric, self.head.graph);
-        graph.map(Some).ok_or(IndexError::DamagedCodes { path })
+        let arrays = self.map_nodes(&mut file, &header, [part(bytes)?, part(edges)?]);
+        let graph = arrays.ok().and_then(|arrays| arrays.into_graph(self.path, metric, self.head.graph));
+        if graph.is_some() {
+            mapped.add(file);
+        }
+        Ok(graph)
     }
 
-    fn open_nodes(&self, path: &Path) -> io::Result<Option<(OpenFile, NodesHeader)>> {
-        use io::ErrorKind::{InvalidFilename, NotFound, PermissionDenied};
-
-        let file = match File::open(path) {
-            // The index can do without it.
-            Err(error) if matches!(error.kind(), NotFound | PermissionDenied | InvalidFilename) => {
-                return Ok(None);
-            }
-            opened => OpenFile::new(opened?, path, MAP_ALL)?,
-        };
+    fn open_nodes(&self, path: &Path) -> io::Result<(OpenFile, NodesHeader)> {
+        let file = OpenFile::new(File::open(path)?, path, Access::Map)?;
         let header = read_array::<NodesHeader>(&file.handle, 1)?[0];
         require(header.magic == MAGIC && header.checksum() == header.header_crc)?;
-
-        let is_ours = header.version == VERSION
-            && header.index == bytes_of(self.header)
-            && bytes_of(&header.graph.head) == bytes_of(&self.head);
-        Ok(is_ours.then_some((file, header)))
+        require(header.version == VERSION && header.index == bytes_of(self.header))?;
+        require(bytes_of(&header.graph.head) == bytes_of(&self.head))?;
+        Ok((file, header))
     }
 
     /// Maps the whole file, and verifies its tables.

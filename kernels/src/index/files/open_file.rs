@@ -1,5 +1,5 @@
-//! Opens an index's files. Small parts are loaded, and large ones are memory-mapped. A mapped file is checked for
-//! changes, because overwriting it would alter the results and truncating it would kill the process.
+//! Opens an index's files, and loads or maps their parts. A mapped file is checked for changes, because overwriting it
+//! would alter the results and truncating it would kill the process.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -12,21 +12,22 @@ use super::checked_range::CheckedRange;
 use crate::platform::aligned::AlignedBuf;
 use crate::types::{Bytes, KernelError};
 
-/// [`Index::open`](crate::index::Index::open) maps parts of this many bytes or more.
-pub(super) const MIN_MAPPED_BYTES: u64 = 256 << 20;
-/// The same limit for a caller that maps parts of any size.
-pub(super) const MAP_ALL: u64 = 0;
-/// The same limit for a caller that loads parts of any size.
-pub(super) const MAP_NONE: u64 = u64::MAX;
 /// The first bytes of both kinds of file hold the checksums of the index.
 const HEAD_BYTES: u64 = 128;
+
+/// How the parts of a file are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Load,
+    Map,
+}
 
 /// A file, and what it was like when it was opened. The handle stays with this content if the path is given to another.
 #[derive(Debug)]
 pub(super) struct OpenFile {
     pub(super) handle: File,
     path: PathBuf,
-    maps_from: u64,
+    access: Access,
     len: u64,
     /// The modification time at which the content was last known to be unchanged.
     modified: AtomicU64,
@@ -40,13 +41,12 @@ pub(super) struct OpenFile {
 }
 
 impl OpenFile {
-    /// Parts of fewer than `maps_from` bytes will be loaded.
-    pub(in crate::index) fn new(handle: File, path: &Path, maps_from: u64) -> io::Result<Self> {
+    pub(super) fn new(handle: File, path: &Path, access: Access) -> io::Result<Self> {
         let metadata = handle.metadata()?;
         Ok(Self {
             handle,
             path: path.to_owned(),
-            maps_from,
+            access,
             len: metadata.len(),
             modified: AtomicU64::new(modified_nanos(&metadata)),
             ranges: Vec::new(),
@@ -60,11 +60,14 @@ impl OpenFile {
         self.ranges.push(range);
     }
 
-    /// `len` bytes from `offset` on, which the file has. This may move the position of the handle. The caller
+    /// `len` bytes from `offset` on, which the file has. Loading moves the position of the handle. The caller
     /// must also [`watch`](Self::watch) them.
     pub(in crate::index) fn part(&mut self, offset: u64, len: u64) -> io::Result<Bytes> {
-        let is_small = len == 0 || len < self.maps_from;
-        if is_small && let Some(mut bytes) = AlignedBuf::try_zeroed(len as usize) {
+        if len == 0 || self.access == Access::Load {
+            let too_large = || {
+                io::Error::new(io::ErrorKind::OutOfMemory, "it does not fit in memory unless it is mapped")
+            };
+            let mut bytes = AlignedBuf::try_zeroed(len as usize).ok_or_else(too_large)?;
             self.handle.seek(SeekFrom::Start(offset))?;
             self.handle.read_exact(&mut bytes)?;
             return Ok(Bytes::Memory(bytes));
@@ -72,8 +75,10 @@ impl OpenFile {
 
         if self.head.is_none() {
             let mut head = Vec::new();
+            let position = self.handle.stream_position()?;
             self.handle.rewind()?;
             (&self.handle).take(HEAD_BYTES).read_to_end(&mut head)?;
+            self.handle.seek(SeekFrom::Start(position))?;
             self.head = Some((Bytes::map(&self.handle, 0, head.len() as u64)?, head));
         }
         Bytes::map(&self.handle, offset, len)

@@ -5,26 +5,26 @@ use std::io::{self, Seek, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
 
-use bytemuck::cast_slice;
+use bytemuck::{bytes_of, cast_slice};
 use crc32c::crc32c_append;
+use sha2::{Digest, Sha256};
 
 use super::checked_range::CheckedRange;
 use super::checks::report;
-use super::codes_file;
 use super::file::{
     GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, UPKEEP_VERSION, VERSION, check_len, damaged,
     read_array, read_header, read_ids, require_little_endian,
 };
 use super::graph_file::{GraphHeader, GraphStamp};
 use super::nodes_file::StoredGraph;
-use super::open_file::{MAP_ALL, MAP_NONE, MIN_MAPPED_BYTES, MappedFiles, OpenFile};
+use super::open_file::{Access, MappedFiles, OpenFile};
 use super::saving::Stamp;
 use super::upkeep_file::UpkeepHeader;
+use super::{codes_file, limits_file};
 use crate::index::dense_rows::DenseSegmentRows;
-use crate::index::lazy_checks::LazyChecks;
+use crate::index::lazy_checks::{Damage, LazyChecks};
 use crate::index::segment::Segment;
 use crate::index::trained::lists::IvfLists;
-use crate::index::trained::refresh::Upkeep;
 use crate::index::trained::training::{MAX_CHANGED_ROWS, MAX_RANKS, Structure, Training};
 use crate::index::{Index, IndexError};
 use crate::planner::ivf::Centroids;
@@ -32,12 +32,14 @@ use crate::types::{Codebook, KernelError, Metric, RowType, StoredRows};
 
 /// How an index file is opened.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum OpenMode {
+pub(in crate::index) enum OpenMode {
     /// All rows and codes are verified at once.
     Verified,
     /// They are left to their [`LazyChecks`], and a graph is mapped if its nodes lie beside the file.
     Mapped,
-    /// The rows are verified, and the codes ignored.
+    /// The rows are left to their checks, and the codes or the nodes ignored.
+    MappedAlone,
+    /// The rows are verified, and the codes or the nodes ignored.
     RowsOnly,
 }
 
@@ -86,24 +88,17 @@ impl Sections {
             VERSION => row_crcs_at,
             _ => upkeep_at.saturating_add(upkeep.map_or(0, |upkeep| upkeep.bytes(header.dim))),
         };
+        let end = end.saturating_add(limits_file::bytes(header));
         Ok(Self { row_crcs_at, training_at, attachment_at, upkeep_at, end, graph, upkeep })
     }
 }
 
 impl Index {
-    /// Opens and verifies a saved index, with the codes of [`save_prepared`](Self::save_prepared) if they belong to
-    /// this file. Changes stay in memory until [`save`](Self::save).
+    /// Reads a saved index into memory and verifies it, with the codes of [`save_prepared`](Self::save_prepared) if they
+    /// are sound and belong to this file. Changes stay in memory until [`save`](Self::save).
     ///
-    /// Rows and codes of less than 256 MiB each are loaded, so that nothing that happens to their file affects the
-    /// index. The narrow rows of a [`TypedIndex`](crate::TypedIndex) are widened to f32 in memory, and saved as that.
-    ///
-    /// # Mapped files
-    /// Larger ones are memory-mapped. Their file may be replaced by a rename, as `save` does, but not modified in
-    /// place, as `cp` does. Searching, adding, preparing, training and saving compare its length, modification time and
-    /// header before and after their work. If only the time differs, as after `touch`, they verify the checksums again.
-    /// Once the content differs, they fail with [`FileChanged`](crate::KernelError::FileChanged). That cannot protect a
-    /// call during which the file is truncated, or overwritten and restored, nor the slices that [`get`](Self::get) and
-    /// [`iter`](Self::iter) lend: see [`MappedRows`](crate::MappedRows).
+    /// Nothing that then happens to the files affects the index. [`MappedIndex`](crate::MappedIndex) searches one that is
+    /// larger than memory. The narrow rows of a [`TypedIndex`](crate::TypedIndex) are widened to f32, and saved as that.
     ///
     /// # Errors
     /// The file cannot be read, is not an index, has a newer format, is truncated or is damaged.
@@ -115,7 +110,7 @@ impl Index {
     /// a file.
     #[doc(hidden)]
     pub fn open_as_stored(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::read(path.as_ref(), OpenMode::Verified, MIN_MAPPED_BYTES)?.0)
+        Ok(Self::read(path.as_ref(), OpenMode::Verified, Access::Load)?.0)
     }
 
     fn widened(mut self) -> Result<Self, KernelError> {
@@ -134,24 +129,32 @@ impl Index {
         Ok(self)
     }
 
-    /// [`open`](Self::open) for a caller that will delete the files: it loads them whatever their size, if it gets the
-    /// memory.
-    #[doc(hidden)]
-    pub fn open_loaded(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::read(path.as_ref(), OpenMode::Verified, MAP_NONE)?.0)
-    }
-
-    /// [`open`](Self::open) for a caller that is short of memory: it maps the files whatever their size.
+    /// [`open`](Self::open) for a caller that is short of memory, and owns the files: it maps them.
     #[doc(hidden)]
     pub fn open_mapped(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::read(path.as_ref(), OpenMode::Verified, MAP_ALL)?.0)
+        Ok(Self::read(path.as_ref(), OpenMode::Verified, Access::Map)?.0)
     }
 
     /// The index inside a [`MappedIndex`](crate::MappedIndex). It can be changed too, which [verifies](Self::verify) it
     /// first. Of its searches, only [`query`](Self::query) reports damage.
     #[doc(hidden)]
     pub fn open_lazily(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::read(path.as_ref(), OpenMode::Mapped, MAP_ALL)?.0)
+        Ok(Self::open_with_digest(path)?.0)
+    }
+
+    /// [`open_lazily`](Self::open_lazily), and a hash of the checksums that cover the file's content.
+    #[doc(hidden)]
+    pub fn open_with_digest(path: impl AsRef<Path>) -> Result<(Self, [u8; 32]), IndexError> {
+        Self::map(path.as_ref(), OpenMode::Mapped)
+    }
+
+    pub(in crate::index) fn map(path: &Path, mode: OpenMode) -> Result<(Self, [u8; 32]), IndexError> {
+        let (index, stamp) = Self::read(path, mode, Access::Map)?;
+        let mut hash = Sha256::new_with_prefix(bytes_of(&stamp.header));
+        if let Some(graph) = &stamp.graph {
+            hash.update(bytes_of(graph));
+        }
+        Ok((index, hash.finalize().into()))
     }
 
     /// [`open_mapped`](Self::open_mapped) for a caller that watches the files itself, and may have too many to keep a handle for each.
@@ -160,12 +163,11 @@ impl Index {
         Ok(Self { files: MappedFiles::default(), ..Self::open_mapped(path)? })
     }
 
-    /// Parts of fewer than `maps_from` bytes are loaded.
-    pub(super) fn read(path: &Path, mode: OpenMode, maps_from: u64) -> Result<(Self, Stamp), IndexError> {
+    pub(super) fn read(path: &Path, mode: OpenMode, access: Access) -> Result<(Self, Stamp), IndexError> {
         let failed = |error| IndexError::opening(path, error);
         require_little_endian().map_err(failed)?;
         let handle = File::open(path).map_err(failed)?;
-        let mut file = OpenFile::new(handle, path, maps_from).map_err(failed)?;
+        let mut file = OpenFile::new(handle, path, access).map_err(failed)?;
         let header = read_header(&file.handle, path, MAGIC)?;
         let mut index = Self::of_type(header.dim as usize, header.row_type())
             .map_err(|_| damaged(path, "its dimension is 0"))?;
@@ -194,27 +196,34 @@ impl Index {
         if let (Some(upkeep), Some(training)) = (sections.upkeep, &mut index.training) {
             upkeep.read_into(&file.handle, path, sections.upkeep_at, header.dim as usize, training)?;
         }
+        let remoteness = limits_file::read(&file.handle, path, &header)?;
+        if let Some(training) = &mut index.training {
+            training.remoteness = remoteness;
+        }
 
         let codes = match index.training.as_ref().and_then(Training::as_lists) {
-            Some(lists) if mode != OpenMode::RowsOnly => {
-                codes_file::read(path, &header, &lists.centroids, maps_from, &mut index.files)?
+            Some(lists) if matches!(mode, OpenMode::Verified | OpenMode::Mapped) => {
+                codes_file::read(path, &header, &lists.centroids, access, &mut index.files)
             }
             _ => None,
         };
-        let (prepared, block_crcs) = codes.unzip();
+        let (mut prepared, block_crcs) = codes.unzip();
         let block_crcs = block_crcs.unwrap_or_default();
 
         let rows = rows_of(&mut file, &header).map_err(failed)?;
         index.files.add(file);
         index.check_files()?;
         let checks = LazyChecks::new(path, rows, row_crcs, header.values_crc, &block_crcs);
-        let mut rows = if mode == OpenMode::Mapped {
+        let mut rows = if matches!(mode, OpenMode::Mapped | OpenMode::MappedAlone) {
             index.prepares_by_itself = false;
             DenseSegmentRows::unchecked(checks)
         } else {
             checks.verify_all(prepared.as_ref().and_then(|prepared| prepared.codes.get()));
             index.check_files()?;
-            report(&checks)?;
+            match checks.damage() {
+                Some((_, Damage::Codes)) => prepared = None,
+                _ => report(&checks)?,
+            }
             DenseSegmentRows::mapped(checks.rows)
         };
 
@@ -255,17 +264,13 @@ impl Index {
             let graph = mapped.map_or_else(|| head.load(&file.handle, path, header, &front), Ok)?;
 
             let structure = Structure::Graph(Arc::new(graph), front.recall);
-            self.training = Some(Training { structure, changed_rows, upkeep: Upkeep::default() });
+            self.training = Some(Training::new(structure, changed_rows));
             return Ok(Some((front.uncovered, GraphStamp { head, front_crc: front.crc })));
         }
 
         file.handle.seek(SeekFrom::Start(offset)).map_err(failed)?;
         if let Some(lists) = read_lists(&file.handle, path, header, self.attachment())? {
-            self.training = Some(Training {
-                structure: Structure::Lists(lists),
-                changed_rows,
-                upkeep: Upkeep::default(),
-            });
+            self.training = Some(Training::new(Structure::Lists(lists), changed_rows));
         }
         Ok(None)
     }

@@ -1,27 +1,41 @@
 //! Saves a dense index, and the codes or the nodes beside it.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use bytemuck::{Zeroable, cast_slice};
 use crc32c::{crc32c, crc32c_append};
 
-use super::atomic::save;
+use super::atomic::StagedFile;
 use super::file::{
     GRAPH_VERSION, HAS_COPIES, HEADER_BYTES, Header, MAGIC, METRICS, TRAINED_VERSION, UPKEEP_VERSION,
     VERSION, WRITE_BUFFER_BYTES,
 };
 use super::graph_file::GraphStamp;
-use super::open_file::{MAP_ALL, MappedFiles, OpenFile};
+use super::open_file::{Access, MappedFiles, OpenFile};
 use super::opening::{OpenMode, rows_of};
-use super::{codes_file, graph_file, nodes_file, upkeep_file};
+use super::replacing::{remove_stale, stage_index};
+use super::{codes_file, graph_file, limits_file, nodes_file, upkeep_file};
 use crate::api::Kernels;
 use crate::graph::Graph;
 use crate::index::dense_rows::DenseSegmentRows;
 use crate::index::trained::lists::IvfLists;
-use crate::index::trained::training::{Structure, Training};
+use crate::index::trained::refresh::unlinked_in;
+use crate::index::trained::remoteness::Remoteness;
+use crate::index::trained::training::Structure;
 use crate::index::{Index, IndexError};
+
+/// Whether a trained index is saved with its codes or its nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DerivedFile {
+    /// It is saved alone.
+    Omitted,
+    /// It is saved alone if that file cannot be written.
+    IfPossible,
+    /// It is not saved at all if that file cannot be written.
+    Required,
+}
 
 /// The headers of a saved index, which tie the files beside it to its content.
 #[derive(Clone, Copy)]
@@ -37,6 +51,9 @@ impl Index {
     /// this index was opened from. Indexes with the same ids, rows, training, counts of
     /// [changed](Training::changed_rows) and removed rows and attachment give the same bytes.
     ///
+    /// No code of a removed or replaced row is saved: a graph that still has any is saved as a
+    /// [`refresh`](Self::refresh) would leave it. The codes and nodes of an earlier index at `path` are deleted.
+    ///
     /// On a volume that has no sync, such as some network shares, the file is saved without one.
     ///
     /// ```
@@ -51,16 +68,16 @@ impl Index {
     /// ```
     ///
     /// # Errors
-    /// [`IndexError::Io`], or a mapped file has been modified. The file at `path` keeps its old content, unless
-    /// only the final sync of its directory failed.
+    /// [`IndexError::Io`], also if `path` is a file of another kind; or a mapped file has been modified. The file at
+    /// `path` keeps its old content, unless only the final sync of its directory failed.
     pub fn save(&self, path: impl AsRef<Path>) -> Result<(), IndexError> {
-        self.save_stamped(path.as_ref()).map(drop)
-    }
-
-    /// Also returns a handle, which keeps this content whoever replaces the file next.
-    fn save_stamped(&self, path: &Path) -> Result<(File, Stamp), IndexError> {
         self.verify()?;
-        self.guarded(|| save(path, &|file| Ok((file.try_clone()?, self.write(file)?))))
+        if self.has_codes_of_removed_rows() {
+            return self.save_with(&Kernels::detect()?, path.as_ref(), DerivedFile::Omitted).map(drop);
+        }
+        let (staged, stamp) = self.stage(path.as_ref())?;
+        remove_stale(path.as_ref(), Some(&stamp.header))?;
+        staged.commit()
     }
 
     /// [`save`](Self::save), and for a trained index a second file, which can be rebuilt from the first.
@@ -73,64 +90,71 @@ impl Index {
     /// content only, and are ignored once `path` has another.
     ///
     /// # Errors
-    /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). The index may then be
-    /// saved without its codes.
+    /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). Both files are written
+    /// before the index is replaced.
     pub fn save_prepared(&self, kernels: &Kernels, path: impl AsRef<Path>) -> Result<(), IndexError> {
-        let path = path.as_ref();
-        let (file, stamp) = self.save_stamped(path)?;
-        let header = stamp.header;
-        self.save_nodes(kernels, path, stamp)?;
-
-        let Some(lists) = self.training().and_then(Training::as_lists) else {
-            // Codes of the index that a graph has replaced would be ignored, but reveal its rows.
-            let codes = codes_file::path_of(path);
-            if self.training.is_some() && codes.is_file() {
-                fs::remove_file(&codes).map_err(|error| IndexError::Io {
-                    action: "remove",
-                    path: codes,
-                    error,
-                })?;
-            }
-            return Ok(());
-        };
-        match &self.segments.list[..] {
-            [] => Ok(()),
-            [only] if only.live().is_none() => {
-                save_codes(kernels, path, header, &only.rows, &self.files, lists)
-            }
-            _ => {
-                // Only the saved file has the live rows as one segment.
-                let failed = |error| IndexError::opening(path, error);
-                let mut file = OpenFile::new(file, path, MAP_ALL).map_err(failed)?;
-                let saved = DenseSegmentRows::mapped(rows_of(&mut file, &header).map_err(failed)?);
-                let mut files = MappedFiles::default();
-                files.add(file);
-                save_codes(kernels, path, header, &saved, &files, lists)
-            }
-        }
+        self.save_with(kernels, path.as_ref(), DerivedFile::Required).map(drop)
     }
 
-    /// Writes the nodes beside a saved graph, or else removes those of an earlier one.
-    fn save_nodes(&self, kernels: &Kernels, path: &Path, stamp: Stamp) -> Result<(), IndexError> {
-        let Some((graph, of_graph)) = self.training().and_then(Training::as_graph).zip(stamp.graph) else {
-            return nodes_file::remove(path);
-        };
-        let write = |file: &File| {
-            // The nodes reveal the rows, so they are no more readable than those.
-            file.set_permissions(fs::metadata(path)?.permissions())?;
-            nodes_file::write(file, (stamp.header, of_graph), graph, kernels.context().simd)?;
-            self.check_files().map_err(io::Error::other)
-        };
-        self.guarded(|| save(&nodes_file::path_of(path), &write))
+    /// Saves the index. If it is saved without a derived file that was wanted, it returns the reason.
+    #[doc(hidden)]
+    pub fn save_with(
+        &self,
+        kernels: &Kernels,
+        path: &Path,
+        derived: DerivedFile,
+    ) -> Result<Option<IndexError>, IndexError> {
+        self.verify()?;
+        let refreshed = self.has_codes_of_removed_rows().then(|| self.refreshed_copy(kernels)).transpose()?;
+        let index = refreshed.as_ref().unwrap_or(self);
+        let (staged, stamp) = index.stage(path)?;
+
+        let mut reason = None;
+        if derived != DerivedFile::Omitted {
+            let saved = SavedIndex { path, file: &staged.file, stamp, permissions: staged.permissions()? };
+            match index.save_derived(kernels, &saved) {
+                Err(error @ IndexError::Io { .. }) if derived == DerivedFile::IfPossible => {
+                    reason = Some(error)
+                }
+                result => result?,
+            }
+        }
+        remove_stale(path, Some(&stamp.header))?;
+        staged.commit()?;
+        Ok(reason)
+    }
+
+    fn stage(&self, path: &Path) -> Result<(StagedFile, Stamp), IndexError> {
+        let staged = stage_index(path)?;
+        let stamp = self.guarded(|| staged.fill(|file| self.write(file)))?;
+        Ok((staged, stamp))
     }
 
     /// Writes the codes or the nodes of a saved index again, and leaves its file as it is.
     pub(in crate::index) fn rewrite_codes(kernels: &Kernels, path: &Path) -> Result<(), IndexError> {
-        let (index, stamp) = Self::read(path, OpenMode::RowsOnly, MAP_ALL)?;
-        let training = index.training().ok_or(IndexError::NotTrained)?;
-        let Some(lists) = training.as_lists() else { return index.save_nodes(kernels, path, stamp) };
-        let Some(segment) = index.segments.list.first() else { return Ok(()) };
-        save_codes(kernels, path, stamp.header, &segment.rows, &index.files, lists)
+        let failed = |error| IndexError::opening(path, error);
+        let (index, stamp) = Self::read(path, OpenMode::RowsOnly, Access::Map)?;
+        index.training().ok_or(IndexError::NotTrained)?;
+        let file = &File::open(path).map_err(failed)?;
+        let permissions = fs::metadata(path).map_err(failed)?.permissions();
+        index.save_derived(kernels, &SavedIndex { path, file, stamp, permissions })
+    }
+
+    fn save_derived(&self, kernels: &Kernels, saved: &SavedIndex<'_>) -> Result<(), IndexError> {
+        match (self.training().map(|training| &training.structure), &self.segments.list[..]) {
+            (Some(Structure::Graph(graph, _)), _) => {
+                self.guarded(|| saved.save_nodes(kernels, graph, &self.files))
+            }
+            (None, _) | (_, []) => Ok(()),
+            (Some(Structure::Lists(lists)), [only]) if only.live().is_none() => {
+                saved.save_codes(kernels, &only.rows, &self.files, lists)
+            }
+            (Some(Structure::Lists(lists)), _) => {
+                // Only the saved file has the live rows as one segment.
+                let rows = saved.map_rows().map_err(|error| IndexError::opening(saved.path, error))?;
+                saved.save_codes(kernels, &rows, &MappedFiles::default(), lists)
+            }
+        }
     }
 
     fn write(&self, file: &File) -> io::Result<Stamp> {
@@ -144,7 +168,11 @@ impl Index {
         // The dimension and the number of rows are at most `LIMIT`.
         let mut header =
             Header { magic: MAGIC, dim: self.dim() as u32, rows: self.len() as u32, ..Header::zeroed() };
-        header.set_format(layout, self.row_type);
+        let limits = self.training().and_then(|training| match &training.remoteness {
+            Remoteness::Calibrated(limits) => limits.get(..training.max_k()),
+            Remoteness::Estimated(_) => None,
+        });
+        header.set_format(layout, self.row_type, limits.is_some());
 
         let mut out = BufWriter::with_capacity(WRITE_BUFFER_BYTES, file);
         out.seek(SeekFrom::Start(HEADER_BYTES))?;
@@ -172,6 +200,9 @@ impl Index {
         }
         if let Some(training) = self.training().filter(|training| training.has_upkeep()) {
             upkeep_file::write(&mut out, training, self.dim())?;
+        }
+        if let Some(limits) = limits {
+            limits_file::write(&mut out, limits)?;
         }
 
         // Rows of another file must not be saved under valid checksums.
@@ -226,8 +257,7 @@ impl Index {
     fn uncovered_among(&self, graph: &Graph, ids: &[u64]) -> Vec<u32> {
         let mut positions = Vec::new();
         for segment in &self.segments.list {
-            let rows =
-                segment.uncovered(graph).iter().map(|&row| row as usize).filter(|&row| segment.is_live(row));
+            let rows = unlinked_in(segment, graph);
             positions.extend(rows.map(|row| ids.partition_point(|&id| id < segment.id(row)) as u32));
         }
         positions.sort_unstable();
@@ -235,25 +265,49 @@ impl Index {
     }
 }
 
-/// Writes the codes file of an index file with this header, whose rows are one segment.
-fn save_codes(
-    kernels: &Kernels,
-    path: &Path,
-    header: Header,
-    rows: &DenseSegmentRows,
-    files: &MappedFiles,
-    lists: &IvfLists,
-) -> Result<(), IndexError> {
-    files.check()?;
-    let run = kernels.run_watched(|_, _| {
-        let context = kernels.context();
-        let source = rows.corpus().source();
-        let Some(prepared) = source.sort(context, &lists.centroids) else { return Ok(()) };
-        save(&codes_file::path_of(path), &|file| {
-            codes_file::write(file, bytemuck::cast(header), source.rows, prepared, context)?;
-            files.check().map_err(io::Error::other)
-        })
-    });
-    files.check()?;
-    run?.value
+/// An index file that has been written, for which a derived file is made.
+struct SavedIndex<'a> {
+    path: &'a Path,
+    file: &'a File,
+    stamp: Stamp,
+    /// A derived file reveals the rows, so it is no more readable than they are.
+    permissions: Permissions,
+}
+
+impl SavedIndex<'_> {
+    fn map_rows(&self) -> io::Result<DenseSegmentRows> {
+        let mut file = OpenFile::new(self.file.try_clone()?, self.path, Access::Map)?;
+        Ok(DenseSegmentRows::mapped(rows_of(&mut file, &self.stamp.header)?))
+    }
+
+    fn save_nodes(&self, kernels: &Kernels, graph: &Graph, files: &MappedFiles) -> Result<(), IndexError> {
+        let Some(of_graph) = self.stamp.graph else { return Ok(()) };
+        let staged = StagedFile::create(&nodes_file::path_of(self.path), Some(self.permissions.clone()))?;
+        staged.fill(|file| {
+            nodes_file::write(file, (self.stamp.header, of_graph), graph, kernels.context().simd)
+        })?;
+        files.check()?;
+        staged.commit()
+    }
+
+    /// The rows are those of the file, as one segment. They may lie in the mapped `files`.
+    fn save_codes(
+        &self,
+        kernels: &Kernels,
+        rows: &DenseSegmentRows,
+        files: &MappedFiles,
+        lists: &IvfLists,
+    ) -> Result<(), IndexError> {
+        files.check()?;
+        let staged = StagedFile::create(&codes_file::path_of(self.path), Some(self.permissions.clone()))?;
+        let header = bytemuck::cast(self.stamp.header);
+        let run = kernels.run_watched(|_, _| {
+            let context = kernels.context();
+            let source = rows.corpus().source();
+            let Some(prepared) = source.sort(context, &lists.centroids) else { return Ok(false) };
+            staged.fill(|file| codes_file::write(file, header, source.rows, prepared, context)).map(|()| true)
+        });
+        files.check()?;
+        if run?.value? { staged.commit() } else { Ok(()) }
+    }
 }

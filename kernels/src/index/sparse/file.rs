@@ -10,11 +10,11 @@ use crc32c::{crc32c, crc32c_append};
 use super::SparseIndex;
 use super::rows::SparseSegmentRows;
 use crate::index::IndexError;
-use crate::index::files::atomic::save;
 use crate::index::files::file::{
     HEADER_BYTES, Header, SPARSE_MAGIC, TRAINED_VERSION, VERSION, WRITE_BUFFER_BYTES, check_len, read_array,
     read_header, read_ids, require_little_endian,
 };
+use crate::index::files::replacing::save;
 use crate::index::segment::Segment;
 use crate::types::SparseBatch;
 

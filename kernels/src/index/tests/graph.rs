@@ -121,6 +121,7 @@ fn a_beam_is_widened_until_it_has_enough_rows_that_count() {
             beam: 20,
             first_beam: 20,
             widest_beam,
+            continues: false,
             counted: Some(&counted),
         };
         graph.searcher(None).nodes(&query, &wanted).map(|nodes| Vec::from_iter(nodes.map(id_of)))
@@ -135,7 +136,8 @@ fn a_file_answers_as_the_index_did_and_damage_is_an_error() {
     let queries = rows(200, 2);
     let dir = tempfile::tempdir().unwrap();
     (0..300).for_each(|id| assert!(index.remove(7 * id)));
-    index.upsert(&Vec::from_iter(2_980..3_020), view(&queries[..40 * DIM])).unwrap();
+    index.refresh(best(), None).unwrap();
+    index.add(&Vec::from_iter(3_000..3_040), view(&queries[..40 * DIM])).unwrap();
     index.attach(b"names");
     let path = dir.path().join("a.index");
     let expected = checked(&index, &queries, &TOP);

@@ -14,7 +14,8 @@ const ROWS: usize = 3_000;
 fn saved(seed: u64) -> (Index, PathBuf, TempDir) {
     let mut index = with_graph(&rows(ROWS, seed));
     (0..100).for_each(|id| assert!(index.remove(7 * id)));
-    index.upsert(&Vec::from_iter(2_980..3_020), view(&rows(40, 3))).unwrap();
+    index.refresh(best(), None).unwrap();
+    index.add(&Vec::from_iter(3_000..3_040), view(&rows(40, 3))).unwrap();
 
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.index");
@@ -27,7 +28,7 @@ fn answers(index: &Index, queries: &[f32]) -> Result<Vec<Vec<Hit>>, IndexError> 
 }
 
 #[test]
-fn damage_in_either_file_is_an_error_when_it_is_reached_and_never_a_wrong_answer() {
+fn damage_in_either_file_is_noticed_when_it_is_reached_and_never_a_wrong_answer() {
     let (index, path, _dir) = saved(1);
     let queries = rows(2, 2);
     let expected = answers(&index, &queries).unwrap();
@@ -49,18 +50,18 @@ fn damage_in_either_file_is_an_error_when_it_is_reached_and_never_a_wrong_answer
                 }
                 Err(error) => assert!(is_named(error), "byte {at}"),
             }
-            // The nodes replace some small arrays of the index file, which only loading reads.
-            let verified = if file == path {
-                Index::open(&path).map(drop)
+            if file == path {
+                assert!(is_named(Index::open(&path).unwrap_err()), "byte {at}");
             } else {
-                MappedIndex::open(&path).and_then(|mapped| mapped.verify())
-            };
-            assert!(is_named(verified.unwrap_err()), "byte {at}");
+                let mapped = MappedIndex::open(&path).unwrap();
+                assert_eq!(mapped.query(best(), view(&queries), &TOP).unwrap().value.nearest, expected);
+                assert!(mapped.lacks_codes() || mapped.verify().is_err_and(is_named), "byte {at}");
+            }
         }
         assert!(unreached > 5, "{unreached}");
 
         fs::write(&file, &sound[..sound.len() - 1]).unwrap();
-        assert!(MappedIndex::open(&path).is_err());
+        assert_eq!(MappedIndex::open(&path).is_err(), file == path);
         fs::write(&file, sound).unwrap();
     }
 }

@@ -156,12 +156,11 @@ fn the_change_that_reaches_the_count_refreshes_also_after_an_open() {
 }
 
 #[test]
-fn only_an_index_that_needs_version_4_gets_it() {
-    let version = |index: &Index| saved(index)[8];
+fn only_an_index_that_needs_the_parts_of_version_4_gets_them() {
+    let version = |index: &Index| saved(index)[43];
     let [mut lists, mut graph] = METHODS.map(|method| trained_by(method, &rows(600, 1), 0));
     add_from(&mut lists, 600, &rows(100, 2));
     add_from(&mut graph, 600, &rows(100, 2));
-    assert!(graph.remove(0));
     assert_eq!([version(&lists), version(&graph)], [2, 3]);
 
     lists.refresh(best(), None).unwrap();

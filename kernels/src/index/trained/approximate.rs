@@ -1,7 +1,8 @@
 //! Approximate search with a target recall: chooses among IVF lists, the graph and an exact search.
 
 use super::graph_search::GraphSearch;
-use super::training::Structure;
+use super::list_search::ListEffort;
+use super::training::{Structure, Training};
 use crate::api::Kernels;
 use crate::index::{Hit, Index, IndexError};
 use crate::run::Run;
@@ -34,6 +35,9 @@ impl Index {
     /// go to the lower list. Once a hundredth of the rows has been removed or replaced, a list with less than the mean
     /// number of rows counts only as that share of one, and a query whose neighbours are unusually far probes twice as
     /// many lists. The first search [prepares](Self::prepare) the rows that are not yet.
+    ///
+    /// A query whose k-th row is further away than those of nearly all calibration queries gets more effort, up to an exact
+    /// search.
     ///
     /// With a graph, it is the exact top `k` of the rows that a walk finds and of those that it has not yet linked.
     ///
@@ -82,6 +86,19 @@ impl Index {
         }
 
         let wanted = training.probing(query.k.unwrap_or(usize::MAX), recall)?;
+        Ok(self.search_with_effort(kernels, queries, query, training, wanted, true)?)
+    }
+
+    /// With `adapts`, a [remote](super::remoteness) query gets more than the `wanted` effort.
+    pub(super) fn search_with_effort(
+        &self,
+        kernels: &Kernels,
+        queries: SearchRows<'_>,
+        query: &Query<'_>,
+        training: &Training,
+        wanted: Probing,
+        adapts: bool,
+    ) -> Result<(Run<Answers<Hit>>, Probing), KernelError> {
         let masks = self.segments.masks(query.filter);
         let passing = match query.filter {
             Some(_) => {
@@ -96,6 +113,13 @@ impl Index {
             self.segments.check_dim(queries.dim())?;
         }
 
+        let test = match query.k {
+            Some(k) if adapts && !wanted.is_exact && queries.rows() > 0 => {
+                self.remoteness_test(kernels, training, k, passing)?
+            }
+            _ => None,
+        };
+
         // `None` where an exact search takes its place.
         let approximate = || match &training.structure {
             _ if wanted.is_exact => None,
@@ -103,11 +127,18 @@ impl Index {
                 if !self.is_probing_faster(passing, wanted.lists, lists.len()) {
                     return None;
                 }
-                let run = self.search_lists(kernels, queries, query, &masks, lists, wanted.lists);
+                let run = self.search_lists(
+                    kernels,
+                    queries,
+                    query,
+                    &masks,
+                    lists,
+                    ListEffort { probed: wanted.lists, test },
+                );
                 Some((run, wanted))
             }
             Structure::Graph(graph, _) => {
-                let search = GraphSearch::new(self, graph, &masks, passing);
+                let search = GraphSearch::new(self, graph, &masks, passing, test);
                 let beam = search.widened(wanted.beam)?;
                 let run = search.run(kernels, queries, query.spec(), wanted.beam, beam);
                 Some((run, Probing { beam, ..wanted }))

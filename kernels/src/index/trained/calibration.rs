@@ -55,9 +55,18 @@ pub(super) struct CalibrationQuery<'a> {
     /// The query's own row, its copies and its near copies; empty if it is no row.
     pub(super) copies: Vec<u64>,
     pub(super) neighbours: Vec<u64>,
+    /// Of those neighbours.
+    pub(super) scores: Vec<f64>,
 }
 
-impl CalibrationQuery<'_> {
+impl<'a> CalibrationQuery<'a> {
+    /// Its neighbours are the first `max_k` hits that are no copies.
+    fn new(vector: Cow<'a, [f32]>, copies: Vec<u64>, hits: Vec<Hit>, max_k: usize) -> Self {
+        let others = hits.into_iter().filter(|hit| !copies.contains(&hit.id));
+        let (neighbours, scores) = others.take(max_k).map(|hit| (hit.id, hit.score)).unzip();
+        Self { vector, copies, neighbours, scores }
+    }
+
     pub(in crate::index) fn answer(&self) -> KnownAnswer<'_> {
         KnownAnswer { query: &self.vector, copies: &self.copies, neighbours: &self.neighbours }
     }
@@ -112,7 +121,7 @@ impl<'a> Calibration<'a> {
         let mut all = Vec::with_capacity(samples.len());
         for batch in samples.chunks(SEARCHED_AT_ONCE) {
             let kernels = kernels.part(batch.len() as f64 / (samples.len() - all.len()) as f64);
-            all.extend(NearestIds::search(&kernels, index, options, batch, &masks)?);
+            all.extend(NearestRows::search(&kernels, index, options, batch, &masks)?);
         }
 
         let rule = (0..GAPS.len()).find(|&rule| {
@@ -120,15 +129,15 @@ impl<'a> Calibration<'a> {
                 all.iter().filter(|nearest| nearest.copies[rule].is_none_or(|copies| copies > 1));
             with_copies.count() as f64 > GAPS[rule].min_share * all.len() as f64
         });
-        let measured = |(Sample { vector, .. }, nearest): (Sample<'a>, NearestIds)| {
+        let measured = |(Sample { vector, .. }, nearest): (Sample<'a>, NearestRows)| {
             let copy_count = match rule {
                 Some(rule) => nearest.copies[rule]?,
                 None => usize::from(nearest.is_row),
             };
-            let copies = nearest.ids[..copy_count].to_vec();
-            let ranked = nearest.by_dot.unwrap_or(nearest.ids).into_iter();
-            let neighbours = Vec::from_iter(ranked.filter(|id| !copies.contains(id)).take(options.max_k));
-            (!neighbours.is_empty()).then_some(CalibrationQuery { vector, copies, neighbours })
+            let copies = nearest.hits[..copy_count].iter().map(|hit| hit.id).collect();
+            let query =
+                CalibrationQuery::new(vector, copies, nearest.by_dot.unwrap_or(nearest.hits), options.max_k);
+            (!query.neighbours.is_empty()).then_some(query)
         };
         let mut queries: Vec<_> = samples.into_iter().zip(all).filter_map(measured).collect();
 
@@ -162,10 +171,12 @@ impl<'a> Calibration<'a> {
 
         let mut queries = Vec::new();
         for ((query, vector), hits) in self.queries.iter().zip(values.chunks(index.dim())).zip(nearest) {
-            let others = hits.iter().map(|hit| hit.id).filter(|id| !query.copies.contains(id));
-            let neighbours = others.take(self.max_k).collect();
-            let vector = vector.to_vec().into();
-            queries.push(CalibrationQuery { vector, copies: query.copies.clone(), neighbours });
+            queries.push(CalibrationQuery::new(
+                vector.to_vec().into(),
+                query.copies.clone(),
+                hits,
+                self.max_k,
+            ));
         }
         Ok(Calibration { queries, max_k: self.max_k, are_rows: false, has_copies: self.has_copies })
     }
@@ -179,18 +190,18 @@ struct Sample<'a> {
 }
 
 /// The nearest rows of one query.
-struct NearestIds {
+struct NearestRows {
     /// By cosine or by distance.
-    ids: Vec<u64>,
+    hits: Vec<Hit>,
     /// As many by dot product, if that is the metric. It does not show which rows are copies.
-    by_dot: Option<Vec<u64>>,
+    by_dot: Option<Vec<Hit>>,
     /// Whether the first is the query itself.
     is_row: bool,
     /// By each of the [`GAPS`], how many are the query and its copies; `None` if they are too many to see beyond.
     copies: [Option<usize>; GAPS.len()],
 }
 
-impl NearestIds {
+impl NearestRows {
     fn search(
         kernels: &Kernels,
         index: &Index,
@@ -218,9 +229,9 @@ impl NearestIds {
         }
 
         if options.metric == Metric::Dot {
-            let most = all.iter().map(|nearest| nearest.ids.len()).max().unwrap_or(0);
+            let most = all.iter().map(|nearest| nearest.hits.len()).max().unwrap_or(0);
             for (nearest, hits) in all.iter_mut().zip(search(1.0, Metric::Dot, most)?) {
-                nearest.by_dot = Some(hits.iter().take(nearest.ids.len()).map(|hit| hit.id).collect());
+                nearest.by_dot = Some(hits.into_iter().take(nearest.hits.len()).collect());
             }
         }
         Ok(all)
@@ -255,6 +266,6 @@ impl NearestIds {
         });
 
         let len = copies[0].unwrap_or(0).max(1).saturating_add(max_k);
-        Self { ids: hits.iter().take(len).map(|hit| hit.id).collect(), by_dot: None, is_row, copies }
+        Self { hits: hits[..len.min(hits.len())].to_vec(), by_dot: None, is_row, copies }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
 
+use super::remoteness::RemotenessTest;
 use crate::api::Kernels;
 use crate::graph::{BeamOptions, Graph, widest_beam};
 use crate::index::dense_rows::DenseSegmentRows;
@@ -44,6 +45,7 @@ pub(super) struct GraphSearch<'a> {
     covered: usize,
     /// Whether the first segment holds just the graph's members.
     members_are_rows: bool,
+    test: Option<RemotenessTest>,
 }
 
 impl Segment<DenseSegmentRows> {
@@ -59,11 +61,12 @@ impl Segment<DenseSegmentRows> {
 
 impl<'a> GraphSearch<'a> {
     /// The masks allow `passing` rows.
-    pub(in crate::index) fn new(
+    pub(super) fn new(
         index: &'a Index,
         graph: &'a Graph,
         masks: &'a Masks<'a>,
         passing: usize,
+        test: Option<RemotenessTest>,
     ) -> Self {
         let allowed = |(segment, mask): (&Segment<DenseSegmentRows>, &Option<_>)| {
             let rows = segment.uncovered(graph).iter().copied();
@@ -76,7 +79,7 @@ impl<'a> GraphSearch<'a> {
                 && first.live().is_none()
                 && first.uncovered(graph).is_empty()
         });
-        Self { index, graph, masks, uncovered, passing, covered, members_are_rows }
+        Self { index, graph, masks, uncovered, passing, covered, members_are_rows, test }
     }
 
     /// The beam that holds as many rows that may be returned as this one does without a filter or removals. `None` if
@@ -107,6 +110,7 @@ impl<'a> GraphSearch<'a> {
             beam,
             first_beam,
             widest_beam: widest_beam(self.passing),
+            continues: false,
             counted: (self.covered < self.graph.ids().len()).then_some(&counted),
         };
         let answering = kernels.part(ANSWERED_SHARE);
@@ -170,17 +174,25 @@ impl<'a> GraphSearch<'a> {
                     break;
                 }
                 let query = queries.row(at, &mut scratch);
-                if let Some(nodes) = searcher.nodes(query, options) {
-                    self.list_rows(nodes, options.k, &mut listed);
-                    walked.nearest.push(self.rank(context.simd, query, spec, &listed, count));
-                } else {
+                let mut answer = |options: &BeamOptions<'_>| {
+                    self.list_rows(searcher.nodes(query, options)?, options.k, &mut listed);
+                    let hits = self.rank(context.simd, query, spec, &listed, count);
+                    for rows in &mut listed {
+                        walked.stats.scored += rows.len() as u64;
+                        rows.clear();
+                    }
+                    Some(hits)
+                };
+                let hits = answer(options).and_then(|hits| {
+                    match self.test.map_or(1, |test| test.effort_factor(query, &hits)) {
+                        1 => Some(hits),
+                        factor => answer(&options.continued(factor)?),
+                    }
+                });
+                if hits.is_none() {
                     walked.unanswered.push(at);
-                    walked.nearest.push(Vec::new());
                 }
-                for rows in &mut listed {
-                    walked.stats.scored += rows.len() as u64;
-                    rows.clear();
-                }
+                walked.nearest.push(hits.unwrap_or_default());
                 context.cancellation.advance(1);
             }
             walked.stats.candidates =

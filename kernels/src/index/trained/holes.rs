@@ -104,6 +104,17 @@ impl Index {
         Ok(reach)
     }
 
+    /// The rows with these ids, end to end.
+    pub(super) fn sampled_rows(&self, ids: &[u64]) -> Vec<f32> {
+        let mut sample = Vec::new();
+        for &id in ids {
+            self.append_row(id, &mut sample);
+        }
+        // A damaged row is reported by the caller, and may not be finite.
+        sample.iter_mut().filter(|x| !x.is_finite()).for_each(|x| *x = 0.0);
+        sample
+    }
+
     fn measure_reach(
         &self,
         kernels: &Kernels,
@@ -112,12 +123,7 @@ impl Index {
     ) -> Result<(f64, UsualReach), KernelError> {
         let metric = ivf.centroids.book.metric();
         let ids = self.draw(DEFAULT_SEED, SAMPLE_ROWS);
-        let mut sample = Vec::new();
-        for &id in &ids {
-            self.append_row(id, &mut sample);
-        }
-        // A damaged row is reported by the caller, and may not be finite.
-        sample.iter_mut().filter(|x| !x.is_finite()).for_each(|x| *x = 0.0);
+        let sample = self.sampled_rows(&ids);
 
         // Each row finds itself too.
         let query = Query::new(metric).top(k + 1);

@@ -1,9 +1,11 @@
 //! IVF search: the exact top k within the lists whose centroids are nearest to the query.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Instant;
 
 use super::lists::IvfLists;
+use super::remoteness::RemotenessTest;
 use crate::api::Kernels;
 use crate::dense::bands::{Members, Probe};
 use crate::index::search::Masks;
@@ -22,7 +24,7 @@ const DEPLETED_ONE_IN: usize = 100;
 const MIN_AIMED_SHARE: f64 = 0.9;
 /// The share of the progress for sorting all rows into their lists, if a search has to do that first.
 const PREPARING_SHARE: f64 = 0.8;
-/// The share of the progress for the first answers, if queries in holes may need second ones.
+/// The share of the progress for the first answers. Some queries need second ones.
 const FIRST_ANSWERS_SHARE: f64 = 0.8;
 /// A query in a hole probes this many times as many lists.
 const HOLE_FACTOR: usize = 2;
@@ -30,8 +32,15 @@ const HOLE_FACTOR: usize = 2;
 /// Takes some of a query's nearest lists.
 type Choice<'a> = dyn Fn(&NearestLists<'_>) -> Vec<u32> + Sync + 'a;
 
+/// The least lists that each query probes, and the test of those that need more.
+#[derive(Clone, Copy)]
+pub(super) struct ListEffort {
+    pub(super) probed: usize,
+    pub(super) test: Option<RemotenessTest>,
+}
+
 impl Index {
-    /// Probes at least `probed` of the lists for each query. The masks are those of its filter.
+    /// The masks are those of its filter.
     pub(super) fn search_lists(
         &self,
         kernels: &Kernels,
@@ -39,7 +48,7 @@ impl Index {
         query: &Query<'_>,
         masks: &Masks<'_>,
         ivf: &IvfLists,
-        probed: usize,
+        ListEffort { probed, test }: ListEffort,
     ) -> Result<Run<Answers<Hit>>, KernelError> {
         let start = Instant::now();
         let metric = query.metric;
@@ -97,19 +106,22 @@ impl Index {
                 self.probe_lists(&kernels.part(share), queries.view_of(values), query, masks, ivf, &choose)
             };
             let values = queries.for_metric(metric).gather(first..queries.rows().min(first + batch));
-            let (mut run, probes) =
-                search(if may_have_holes { FIRST_ANSWERS_SHARE } else { 1.0 }, &values, probed)?;
+            let (mut run, probes) = search(FIRST_ANSWERS_SHARE, &values, probed)?;
 
             let vectors = queries.view_of(&values);
-            let nearest = &mut run.value.nearest;
-            let in_holes = Vec::from_iter(
-                (0..vectors.rows()).filter(|&at| is_in_hole(vectors.row(at), &nearest[at], &probes[at])),
-            );
-            if !in_holes.is_empty() {
-                let values = SearchRows::from(vectors).gather(in_holes.iter().copied());
-                let (again, _) = search(1.0, &values, HOLE_FACTOR * probed)?;
-                for (at, hits) in in_holes.into_iter().zip(again.value.nearest) {
-                    nearest[at] = hits;
+            let mut by_effort: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+            for (at, (hits, probe)) in run.value.nearest.iter().zip(&probes).enumerate() {
+                let of_hole = if is_in_hole(vectors.row(at), hits, probe) { HOLE_FACTOR } else { 1 };
+                let factor = test.map_or(1, |test| test.effort_factor(vectors.row(at), hits)).max(of_hole);
+                if factor > 1 {
+                    by_effort.entry(factor.saturating_mul(probed).min(ivf.len())).or_default().push(at);
+                }
+            }
+            for (probed, positions) in by_effort {
+                let values = SearchRows::from(vectors).gather(positions.iter().copied());
+                let (again, _) = search(0.5, &values, probed)?;
+                for (at, hits) in positions.into_iter().zip(again.value.nearest) {
+                    run.value.nearest[at] = hits;
                 }
                 run.value.stats += SearchStats { pairs: 0, returned: 0, ..again.value.stats };
             }

@@ -7,11 +7,12 @@ use std::collections::HashSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use super::remeasure::HELD_OUT_STEP_SHARE;
+use super::remeasure::{HELD_OUT_STEP_SHARE, Measured};
 use super::training::{DEFAULT_MAX_K, DEFAULT_SEED, LINKING_SHARE, MAX_RANKS, Structure};
 use crate::api::Kernels;
 use crate::graph::{self, BeamRecall, BuildOptions, Centring, Graph, Linking};
-use crate::index::segment::SegmentRows;
+use crate::index::dense_rows::DenseSegmentRows;
+use crate::index::segment::{Segment, SegmentRows};
 use crate::index::{Index, IndexError, TrainOptions, Training};
 use crate::types::{DenseView, KernelError, Metric, StoredRow};
 
@@ -93,6 +94,25 @@ impl Index {
         }
     }
 
+    /// Whether the graph has a member whose row has been removed or replaced.
+    pub(in crate::index) fn has_codes_of_removed_rows(&self) -> bool {
+        self.training().filter(|training| training.changed_rows > 0).and_then(Training::as_graph).is_some_and(
+            |graph| {
+                let unlinked = self.segments.list.iter().map(|segment| unlinked_in(segment, graph).count());
+                self.len() - unlinked.sum::<usize>() < graph.ids().len()
+            },
+        )
+    }
+
+    /// An index that shares the rows of this one, as a refresh would leave it.
+    pub(in crate::index) fn refreshed_copy(&self, kernels: &Kernels) -> Result<Self, IndexError> {
+        let refreshed = self.snapshot().refresh(kernels, None)?;
+        let mut copy = self.without(&[]);
+        copy.attach(self.attachment());
+        copy.adopt(refreshed)?;
+        Ok(copy)
+    }
+
     pub(super) fn refreshed_training(
         &self,
         kernels: &Kernels,
@@ -126,22 +146,24 @@ impl Index {
         // By dot product a few long rows are most of the answers, so a small change can alter the recall.
         let is_measured =
             queries.is_some() || changed > self.len() / REMEASURED_ONE_IN || training.metric() == Metric::Dot;
-        let structure = match &training.structure {
+        let Measured { structure, remoteness } = match &training.structure {
             Structure::Lists(_) => self.measured(kernels, &training.structure, &options)?,
             Structure::Graph(graph, _) if is_measured => {
-                match self.measured_graph(kernels, graph, &options)? {
-                    Structure::Graph(new, recall) if self.may_overstate(graph, &options) => {
-                        Structure::Graph(new, recall.with_margin())
-                    }
-                    measured => measured,
+                let mut measured = self.measured_graph(kernels, graph, &options)?;
+                if self.may_overstate(graph, &options)
+                    && let Structure::Graph(_, recall) = &mut measured.structure
+                {
+                    *recall = std::mem::take(recall).with_margin();
                 }
+                measured
             }
             Structure::Graph(graph, recall) => {
                 upkeep.unmeasured_rows = changed as u32;
-                Structure::Graph(self.refreshed_graph(kernels, graph)?, recall.clone())
+                let structure = Structure::Graph(self.refreshed_graph(kernels, graph)?, recall.clone());
+                Measured { structure, remoteness: training.remoteness.clone() }
             }
         };
-        Ok(Training { structure, changed_rows: 0, upkeep })
+        Ok(Training { structure, changed_rows: 0, upkeep, remoteness })
     }
 
     /// Whether today's rows are easier queries than the removed ones. By dot product, the answers to a removed topic
@@ -155,9 +177,7 @@ impl Index {
     fn unlinked_rows(&self, graph: &Graph) -> Vec<(u64, StoredRow<'_>)> {
         let mut unlinked = Vec::new();
         for segment in &self.segments.list {
-            let rows =
-                segment.uncovered(graph).iter().map(|&row| row as usize).filter(|&row| segment.is_live(row));
-            unlinked.extend(rows.map(|row| (segment.id(row), segment.rows.row(row))));
+            unlinked.extend(unlinked_in(segment, graph).map(|row| (segment.id(row), segment.rows.row(row))));
         }
         unlinked.sort_by_key(|&(id, _)| id);
         unlinked
@@ -172,7 +192,7 @@ impl Index {
         kernels: &Kernels,
         graph: &Graph,
         options: &TrainOptions<'_>,
-    ) -> Result<Structure, KernelError> {
+    ) -> Result<Measured, KernelError> {
         let mut held_out = self.unlinked_rows(graph);
         let ids = self.draw_held_out(&Vec::from_iter(held_out.iter().map(|&(id, _)| id)), options);
         if ids.is_empty() {
@@ -225,4 +245,12 @@ impl Index {
         });
         Ok(Arc::new(run?.value?))
     }
+}
+
+/// The live rows of a segment that the graph does not cover.
+pub(in crate::index) fn unlinked_in(
+    segment: &Segment<DenseSegmentRows>,
+    graph: &Graph,
+) -> impl Iterator<Item = usize> {
+    segment.uncovered(graph).iter().map(|&row| row as usize).filter(|&row| segment.is_live(row))
 }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use super::calibration::Calibration;
+use super::remoteness::Remoteness;
 use super::training::{CALIBRATION_ROWS, DEFAULT_SEED, MAX_RANKS, Structure, TYPICAL_K, TYPICAL_RECALL};
 use crate::api::Kernels;
 use crate::graph::{BeamRecall, Graph};
-use crate::index::{Index, TrainOptions};
+use crate::index::{Index, TrainMethod, TrainOptions};
 use crate::types::KernelError;
 use crate::types::helpers::seed::mix;
 
@@ -27,6 +28,12 @@ const MEASUREMENT_SHARE: f64 = 0.6;
 /// The usual share of the exact search in a measurement.
 const CALIBRATION_SHARE: f64 = 0.5;
 
+/// What a calibration gives.
+pub(super) struct Measured {
+    pub(super) structure: Structure,
+    pub(super) remoteness: Remoteness,
+}
+
 impl Index {
     /// The structure with its recall on the user's queries, or else on rows.
     ///
@@ -37,7 +44,7 @@ impl Index {
         kernels: &Kernels,
         structure: &Structure,
         options: &TrainOptions<'_>,
-    ) -> Result<Structure, KernelError> {
+    ) -> Result<Measured, KernelError> {
         if options.queries.is_some() {
             return self.measured_on(kernels, structure, options, &[]);
         }
@@ -57,9 +64,11 @@ impl Index {
         let of_newest = self.measured_on(&kernels.part(MEASUREMENT_SHARE), structure, &typical, &newest)?;
 
         // Queries that are copies of each other have been dropped, and too few would measure mostly noise.
-        let has_enough_queries = 4 * of_newest.queries() >= newest.len();
-        if has_enough_queries && is_harder(&of_newest, &of_all) {
-            return self.measured_on(kernels, structure, options, &newest);
+        let has_enough_queries = 4 * of_newest.structure.queries() >= newest.len();
+        if has_enough_queries && is_harder(&of_newest.structure, &of_all.structure) {
+            let Measured { structure, remoteness } =
+                self.measured_on(kernels, structure, options, &newest)?;
+            return Ok(Measured { structure, remoteness: remoteness.or(&of_all.remoteness) });
         }
         Ok(of_all)
     }
@@ -103,7 +112,7 @@ impl Index {
         options: &TrainOptions<'_>,
         ids: &[u64],
         held_out: &BeamRecall,
-    ) -> Result<Structure, KernelError> {
+    ) -> Result<Measured, KernelError> {
         let step = kernels.part(HELD_OUT_STEP_SHARE);
         let calibration = Calibration::new(&step.part(CALIBRATION_SHARE), self, options, ids)?;
         let linked = self.beam_recall(&step, &graph, &calibration)?;
@@ -111,12 +120,12 @@ impl Index {
 
         // Queries that are copies of each other have been dropped.
         let has_enough_queries = 2 * held_out.queries >= ids.len();
-        Ok(match self.measured(kernels, &Structure::Graph(graph, BeamRecall::default()), options)? {
-            Structure::Graph(graph, recall) if has_enough_queries => {
-                Structure::Graph(graph, recall.corrected(held_out, &linked))
-            }
-            uncorrected => uncorrected,
-        })
+        let mut measured =
+            self.measured(kernels, &Structure::Graph(graph, BeamRecall::default()), options)?;
+        if has_enough_queries && let Structure::Graph(_, recall) = &mut measured.structure {
+            *recall = std::mem::take(recall).corrected(held_out, &linked);
+        }
+        Ok(measured)
     }
 
     /// The structure with its recall on the user's queries, or else on the rows with these ids.
@@ -126,19 +135,23 @@ impl Index {
         structure: &Structure,
         options: &TrainOptions<'_>,
         ids: &[u64],
-    ) -> Result<Structure, KernelError> {
+    ) -> Result<Measured, KernelError> {
         let queries = options.queries.map_or(ids.len(), |queries| queries.rows());
         kernels
             .budget()
             .require_address_space("the refresh", Calibration::working_bytes(self, options, queries))?;
         let calibration = Calibration::new(&kernels.part(CALIBRATION_SHARE), self, options, ids)?;
 
-        Ok(match structure {
-            Structure::Lists(lists) => Structure::Lists(lists.measured(kernels, self, &calibration)?),
-            Structure::Graph(graph, _) => {
-                Structure::Graph(Arc::clone(graph), self.beam_recall(kernels, graph, &calibration)?)
+        let (structure, method) = match structure {
+            Structure::Lists(lists) => {
+                (Structure::Lists(lists.measured(kernels, self, &calibration)?), TrainMethod::Lists)
             }
-        })
+            Structure::Graph(graph, _) => {
+                let recall = self.beam_recall(kernels, graph, &calibration)?;
+                (Structure::Graph(Arc::clone(graph), recall), TrainMethod::Graph)
+            }
+        };
+        Ok(Measured { structure, remoteness: Remoteness::of(&calibration, options.metric, method) })
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::calibration::Calibration;
 use super::lists::{IvfLists, SAMPLE_PER_LIST};
 use super::refresh::Upkeep;
+use super::remoteness::Remoteness;
 use super::snapshot::ChangeCounts;
 use crate::api::Kernels;
 use crate::dense::kd_tree;
@@ -78,8 +79,8 @@ pub struct TrainOptions<'a> {
     /// Makes the change that reaches this many changed rows [refresh](Index::refresh) the index, on all cores. The index
     /// then keeps a copy of the `queries`. If that refresh fails, the change stays, and the next one tries again.
     pub refresh_every: Option<NonZeroU32>,
-    /// Builds a large graph several times as fast, in more memory. It is another graph than the default one, and its
-    /// searches may be slightly slower. See also [`fast_build_warning`](Self::fast_build_warning).
+    /// Links a graph within small groups of rows where that is faster; true by default. Otherwise the rows are inserted one
+    /// after the other, which takes two to three times as long, and less memory.
     pub fast_build: bool,
 }
 
@@ -95,7 +96,7 @@ impl TrainOptions<'_> {
             queries: None,
             max_k: DEFAULT_MAX_K,
             refresh_every: None,
-            fast_build: false,
+            fast_build: true,
         }
     }
 
@@ -115,21 +116,17 @@ impl TrainOptions<'_> {
         }
     }
 
-    /// A message for the user if [`fast_build`](Self::fast_build) is set, but a graph of this shape or metric is built
-    /// in the default way.
+    /// Whether a graph of this shape would need less memory without [`fast_build`](Self::fast_build).
+    #[doc(hidden)]
     #[must_use]
-    pub fn fast_build_warning(&self, rows: usize, dim: usize) -> Option<String> {
-        let is_wanted = self.fast_build && self.method == TrainMethod::Graph;
-        let reason = graph::why_no_leaves(self.metric, rows, dim).filter(|_| is_wanted)?;
-        Some(format!("{reason}, so this graph is built in the default way"))
+    pub const fn is_built_fast(&self, rows: usize, dim: usize) -> bool {
+        matches!(self.method, TrainMethod::Graph)
+            && self.fast_build
+            && graph::suits_leaves(self.metric, rows, dim)
     }
 
     pub(super) const fn linking(&self, rows: usize, dim: usize) -> Linking {
-        if self.fast_build && graph::why_no_leaves(self.metric, rows, dim).is_none() {
-            Linking::Leaves
-        } else {
-            Linking::Insertion
-        }
+        if self.is_built_fast(rows, dim) { Linking::Leaves } else { Linking::Insertion }
     }
 
     fn calibration_queries(&self) -> usize {
@@ -143,6 +140,7 @@ pub struct Training {
     pub(in crate::index) structure: Structure,
     pub(in crate::index) changed_rows: usize,
     pub(in crate::index) upkeep: Upkeep,
+    pub(in crate::index) remoteness: Remoteness,
 }
 
 #[derive(Debug, Clone)]
@@ -208,6 +206,11 @@ impl Structure {
 }
 
 impl Training {
+    /// Without the parts that only later versions of a file have.
+    pub(in crate::index) fn new(structure: Structure, changed_rows: usize) -> Self {
+        Self { structure, changed_rows, upkeep: Upkeep::default(), remoteness: Remoteness::default() }
+    }
+
     /// Whether it has lists or a graph.
     #[must_use]
     pub const fn method(&self) -> TrainMethod {
@@ -356,6 +359,7 @@ impl Index {
         let share = if lists > 0 { CALIBRATION_SHARE_OF_LISTS } else { CALIBRATION_SHARE_OF_GRAPH };
         let calibration = Calibration::new(&kernels.part(share), self, options, query_ids)?;
 
+        let remoteness = Remoteness::of(&calibration, options.metric, options.method);
         let structure = match options.method {
             TrainMethod::Lists => Structure::Lists(IvfLists::train(
                 kernels,
@@ -370,7 +374,7 @@ impl Index {
         let kept_queries = options.refresh_every.and(options.queries);
         let queries = kept_queries.iter().flat_map(DenseView::iter).flatten().copied().collect();
         let upkeep = Upkeep { refresh_every: options.refresh_every, queries, ..Upkeep::default() };
-        Ok(Training { structure, changed_rows: 0, upkeep })
+        Ok(Training { structure, changed_rows: 0, upkeep, remoteness })
     }
 
     /// A message for the user if a typical search will not use the graph. It names the better method.
@@ -421,7 +425,6 @@ impl Index {
             TrainOptions { metric: Metric::Dot, .. } if !is_graph => {
                 "lists need the metric cosine or l2; for the dot product, choose the method `graph`"
             }
-            TrainOptions { fast_build: true, .. } if !is_graph => "a fast build needs the method `graph`",
             TrainOptions { lists: Some(_), .. } if is_graph => {
                 "a graph has no lists, so give no number of them"
             }

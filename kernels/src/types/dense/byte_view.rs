@@ -126,6 +126,14 @@ impl<'a> ByteView<'a> {
         &self.codes[row * self.dim..][..self.dim]
     }
 
+    /// The codes of symmetric rows without their scales, if they have the directions of the rows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn symmetric_codes(&self) -> Option<Self> {
+        let has_directions = self.kind == ByteKind::Quantized(Int8Mode::Symmetric) && !self.has_erased_rows;
+        has_directions.then(|| Self::from_checked(self.codes, self.rows, self.dim))
+    }
+
     pub(crate) const fn kind(&self) -> ByteKind {
         self.kind
     }

@@ -5,10 +5,10 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, ValueEnum};
+use clap::{ArgAction, Args, ValueEnum};
 use tensor_datasets::files::{OutputKind, ReadOptions};
 use tensor_datasets::tasks::with_memory_budget;
-use tensor_kernels::internal::files::{claim_folder, remove_abandoned, replace};
+use tensor_kernels::internal::files::{DerivedFile, claim_folder, remove_abandoned, replace};
 use tensor_kernels::{Control, IndexError, KernelError, MappedIndex, Metric, TrainMethod, TrainOptions};
 
 use super::super::comparison::MetricArg;
@@ -27,11 +27,6 @@ use crate::notice;
 use crate::progress::Progress;
 use crate::staged::sync_result_dir;
 use crate::{device, output};
-
-/// Inserting a row into a graph takes as long as this many more components would.
-const INSERTION_COMPONENTS: usize = 256;
-/// A graph of this many such components takes some ten seconds.
-const LONG_BUILD_COMPONENTS: usize = 50_000_000;
 
 /// The metrics of an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -68,8 +63,9 @@ pub struct BuildArgs {
     /// How a search with --recall finds its rows.
     #[arg(long, default_value = "lists")]
     method: IndexMethod,
-    /// Build a large graph several times as fast, in more memory. Its searches may be slightly slower.
-    #[arg(long)]
+    /// With `--fast-build=false`, a graph is built in less memory, and takes two to three times as long.
+    #[arg(long, value_name = "BOOL", default_value = "true", default_missing_value = "true")]
+    #[arg(action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
     fast_build: bool,
     /// How the index keeps the rows. Scores are exact for the stored values.
     #[arg(long, default_value = "float32")]
@@ -104,9 +100,6 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     if args.method == IndexMethod::Lists && metric == Metric::Dot {
         return Err(Failure::new(Exit::Usage, "--metric dot needs --method graph; lists need cosine or l2"));
     }
-    if args.method == IndexMethod::Lists && args.fast_build {
-        return Err(Failure::new(Exit::Usage, "--fast-build needs --method graph"));
-    }
 
     let inputs: Vec<&Path> = std::iter::once(&*args.file).chain(args.queries.as_deref()).collect();
     let target = checked_target("--out", &args.out, &inputs)?;
@@ -137,13 +130,16 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
         args.queries.as_deref().map(|path| read_queries(config, &input, &options, path)).transpose()?;
 
     let options = train_options(config, args, metric, &input);
+    let is_built_fast = options.is_built_fast(input.rows(), input.dim());
     let description = input.describe();
     let scratch = Scratch { folder: folder.path(), failed: &not_saved };
-    let mut index = index_of(input, args.dtype.into(), &scratch)?;
+    let mut index = index_of(input, args.dtype.into(), metric, &scratch)?;
     let control = Control::new();
     let progress = Progress::of_control(config, "training", &control);
     let mut train = |options: &TrainOptions<'_>| {
-        index.train(&kernels.with_control(&control), options).map_err(|error| untrained(args, error))
+        index
+            .train(&kernels.with_control(&control), options)
+            .map_err(|error| untrained(args, is_built_fast, error))
     };
     match &queries {
         None => train(&options)?,
@@ -161,14 +157,24 @@ pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
     let control = Control::new();
     let progress = Progress::of_control(config, "coding", &control);
     let built = folder.path().join("built.index");
-    index.save_prepared(&kernels.with_control(&control), &built).map_err(|error| match error {
+    let saved = index.save_with(&kernels.with_control(&control), &built, DerivedFile::IfPossible);
+    let not_derived = saved.map_err(|error| match error {
         IndexError::Io { error, .. } => not_saved(error),
         error => error.into(),
     })?;
     drop(progress);
     drop(index);
 
-    install(&built, &target, args.method).map_err(failed)?;
+    let not_installed = install(&built, &target).map_err(failed)?;
+    let not_derived = not_derived
+        .and_then(|error| if let IndexError::Io { error, .. } = error { Some(error) } else { None });
+    if let Some(error) = not_derived.or(not_installed) {
+        let file = args.out.display();
+        let warning = format_args!(
+            "{file} is saved without its second file, so searches are slower: {error}; `index prepare {file}` writes it"
+        );
+        notice::warning(config, warning);
+    }
     sync_result_dir(parent).map_err(|error| Failure::of_file(&args.out, &error))?;
 
     let mut info = Info::of((&args.out, &target), &MappedIndex::open(&target)?, args.max_k.get().min(10))?;
@@ -205,42 +211,25 @@ fn train_options(config: &Config, args: &BuildArgs, metric: Metric, input: &Inpu
 
     if args.method == IndexMethod::Graph {
         options.method = TrainMethod::Graph;
-        advise_on_fast_build(config, args, options, input);
         options.fast_build = args.fast_build;
     }
     options
 }
 
-/// Says that `--fast-build` is of no use for this graph, or that it would be.
-fn advise_on_fast_build(config: &Config, args: &BuildArgs, mut options: TrainOptions<'_>, input: &Input) {
-    options.fast_build = true;
-    let is_long = input.rows().saturating_mul(input.dim() + INSERTION_COMPONENTS) >= LONG_BUILD_COMPONENTS;
-    match options.fast_build_warning(input.rows(), input.dim()) {
-        Some(warning) if args.fast_build => notice::warning(config, warning),
-        None if is_long && !args.fast_build => {
-            notice::info(config, "--fast-build would build a graph of this size at least twice as fast");
-        }
-        _ => {}
-    }
-}
-
 /// Names the remedy for a graph that does not fit in memory.
-fn untrained(args: &BuildArgs, error: IndexError) -> Failure {
+fn untrained(args: &BuildArgs, is_built_fast: bool, error: IndexError) -> Failure {
     match error {
         IndexError::Input(KernelError::OverBudget { .. }) if args.method == IndexMethod::Graph => {
-            let remedy = if args.fast_build {
-                "it needs less without --fast-build"
-            } else {
-                "--method lists needs less"
-            };
-            Failure::new(Exit::Failed, format!("{}: {error}; {remedy}", args.file.display()))
+            let remedy = if is_built_fast { "--fast-build=false" } else { "--method lists" };
+            Failure::new(Exit::Failed, format!("{}: {error}; {remedy} needs less", args.file.display()))
         }
         error => error.into(),
     }
 }
 
-/// Renames a built index and its codes or nodes into place, with the permissions of the index that they replace.
-fn install(built: &Path, target: &Path, method: IndexMethod) -> io::Result<()> {
+/// Renames a built index and its codes or nodes into place, with the permissions of the index that they replace. The index
+/// can do without those, so their error is only returned beside a success.
+fn install(built: &Path, target: &Path) -> io::Result<Option<io::Error>> {
     let old = fs::metadata(target).ok();
     let rename = |from: &Path, to: &Path| {
         if let Some(old) = &old {
@@ -249,21 +238,20 @@ fn install(built: &Path, target: &Path, method: IndexMethod) -> io::Result<()> {
         replace(from, to)
     };
 
-    // Either is ignored beside another index, so a crash between the two renames leaves the old one whole.
-    let codes = MappedIndex::codes_path(target);
-    let nodes = MappedIndex::nodes_path(target);
-    let (from, to, outdated) = match method {
-        IndexMethod::Lists => (MappedIndex::codes_path(built), codes, nodes),
-        IndexMethod::Graph => (MappedIndex::nodes_path(built), nodes, codes),
-    };
-    rename(&from, &to)?;
-    rename(built, target)?;
-
-    if outdated.is_file() {
-        // It is of the index that has been replaced, and reveals its rows.
-        fs::remove_file(outdated)?;
+    // Either is ignored beside another index, so a crash between the steps leaves the old one whole.
+    let mut not_installed = None;
+    let derived = |index: &Path| [MappedIndex::codes_path(index), MappedIndex::nodes_path(index)];
+    for (from, to) in derived(built).into_iter().zip(derived(target)) {
+        if to.is_file() {
+            // It reveals the rows of the index that is replaced.
+            fs::remove_file(&to)?;
+        }
+        if from.exists() {
+            not_installed = rename(&from, &to).err();
+        }
     }
-    Ok(())
+    rename(built, target)?;
+    Ok(not_installed)
 }
 
 /// The queries are in the column of the rows, if their file has one of that name.

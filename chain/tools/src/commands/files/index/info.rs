@@ -184,15 +184,13 @@ pub(super) fn run(config: &Config, args: &InfoArgs) -> Result<(), Failure> {
     if args.verify {
         let _progress = Progress::spinner(config, "verifying");
         Index::open_mapped(&path)?;
-        if index.training().is_some_and(|training| training.lists() == 0) {
-            index.verify()?;
-            if index.lacks_codes() {
-                let file = path.display();
-                let advice = format_args!(
-                    "{file}.nodes is missing or belongs to another index; `index prepare {file}` writes it"
-                );
-                notice::info(config, advice);
-            }
+        index.verify()?;
+        if index.lacks_codes() && index.training().is_some_and(|training| training.lists() == 0) {
+            let file = path.display();
+            let advice = format_args!(
+                "{file}.nodes is missing, damaged or of another index; `index prepare {file}` writes it"
+            );
+            notice::info(config, advice);
         }
     }
     let mut info = Info::of((&args.file, &path), &index, args.k.get())?;

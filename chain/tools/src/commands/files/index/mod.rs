@@ -31,7 +31,7 @@ pub enum IndexCommand {
     #[command(after_help = "Examples:
   tensorchain index build docs.parquet --column embedding --id-column url --out docs.index
   tensorchain index build docs.npy --method graph --out docs.index
-  tensorchain index build docs.npy --method graph --fast-build --dtype float16 --out docs.index
+  tensorchain index build docs.npy --method graph --dtype float16 --out docs.index
   tensorchain search docs.index questions.npy --recall 0.95")]
     Build(build::BuildArgs),
     /// Show the size of an index, and measure its speed at several recalls.
@@ -84,7 +84,7 @@ fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
         let fault = if MappedIndex::has_outdated_codes(path) {
             "has an earlier format"
         } else {
-            "is missing or belongs to another index"
+            "is missing, damaged or of another index"
         };
         notice::warning(
             config,
@@ -99,7 +99,7 @@ fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
         notice::info(
             config,
             format_args!(
-                "loaded the whole graph, because {} is missing or belongs to another index; `index prepare {}` writes it",
+                "loaded the whole graph, because {} is missing, damaged or of another index; `index prepare {}` writes it",
                 nodes.display(),
                 path.display()
             ),

@@ -1,6 +1,5 @@
 //! `index prepare`: writes the codes or the nodes of an index file again.
 
-use std::fs;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -26,12 +25,7 @@ pub(super) fn run(config: &Config, args: &PrepareArgs) -> Result<(), Failure> {
     let progress = Progress::of_control(config, "coding", &control);
     MappedIndex::rewrite_codes(&kernels, &path).map_err(super::explain)?;
     drop(progress);
-    let (index, codes) = (MappedIndex::open(&path)?, MappedIndex::codes_path(&path));
-    if !index.is_empty() && index.training().is_some_and(|training| training.lists() > 0) {
-        // The codes reveal the rows, so they are no more readable than those.
-        let copied = fs::metadata(&path).and_then(|file| fs::set_permissions(&codes, file.permissions()));
-        copied.map_err(|error| Failure::of_file(&codes, &error.into()))?;
-    }
+    let index = MappedIndex::open(&path)?;
     let k = index.training().map_or(1, |training| training.max_k().clamp(1, 10));
     Ok(output::answer(config.output, &Info::of((&args.file, &path), &index, k)?)?)
 }

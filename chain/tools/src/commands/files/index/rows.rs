@@ -6,13 +6,15 @@ use std::path::Path;
 
 use clap::ValueEnum;
 use tensor_datasets::files::{Origin, Rows};
-use tensor_kernels::{Index, KernelError, NarrowRows, NarrowType, RowType, SearchRows};
+use tensor_kernels::{Index, KernelError, Metric, NarrowRows, NarrowType, RowType, SearchRows};
 
 use super::super::input::Input;
 use crate::exit::Failure;
 
 /// Bytes of rows that are converted at a time.
 const PIECE_BYTES: usize = 4 << 20;
+const NO_SCALES: &str =
+    "an index of bytes has no scales, so it takes only symmetric codes, for the cosine; use --dtype float16";
 
 /// The types in which an index can keep its rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -45,29 +47,36 @@ pub(super) struct Scratch<'a> {
 }
 
 /// Each row's id in the index is its number in the file.
-pub(super) fn index_of(input: Input, row_type: RowType, scratch: &Scratch<'_>) -> Result<Index, Failure> {
+pub(super) fn index_of(
+    input: Input,
+    row_type: RowType,
+    metric: Metric,
+    scratch: &Scratch<'_>,
+) -> Result<Index, Failure> {
     let ids = Vec::from_iter((0..input.rows()).map(|row| input.number(row) as u64));
     let id_column = input.describe().id_column;
 
-    // Names are looked up by number, so skipped rows get an empty one.
-    let mut names = vec![""; input.ids().map_or(0, |_| input.rows_in_file())];
-    for (&id, name) in ids.iter().zip(input.ids().unwrap_or_default()) {
-        names[id as usize] = name;
-    }
-    let origin = Origin::encode_borrowed(&input.columns, id_column.as_deref(), &names);
+    let names = input.ids().unwrap_or_default().iter().map(String::as_str);
+    let names = Vec::from_iter(ids.iter().copied().zip(names));
+    let origin = Origin::encode(&input.columns, id_column.as_deref(), &names);
 
     let Some(values) = input.view().dense() else {
         return Err(input.failure("an index needs dense rows; `search` takes a sparse file as it is"));
     };
-    let is_quantized = matches!(values, SearchRows::Bytes(_)) && RowType::of(values).is_none();
-    if is_quantized && matches!(row_type, RowType::Int8 | RowType::UInt8) {
-        return Err(input.failure(
-            "an index of bytes has no scales for these codes; use --dtype float16. For the cosine of symmetric codes, \
-             --column codes --dtype int8 gives the same scores",
-        ));
-    }
+    let values = match values {
+        SearchRows::Bytes(rows)
+            if RowType::of(values).is_none() && matches!(row_type, RowType::Int8 | RowType::UInt8) =>
+        {
+            // A positive factor changes no cosine.
+            let codes =
+                rows.symmetric_codes().filter(|_| metric == Metric::Cosine && row_type == RowType::Int8);
+            SearchRows::from(codes.ok_or_else(|| input.failure(NO_SCALES))?)
+        }
+        _ => values,
+    };
+    let is_stored = input.view().dense().and_then(RowType::of) == Some(row_type);
     let mut index = Index::new(input.dim())?;
-    let rows = match row_type.narrow().filter(|_| RowType::of(values) != Some(row_type)) {
+    let rows = match row_type.narrow().filter(|_| !is_stored) {
         Some(narrow) => Rows::Narrow(converted(&input, values, (row_type, narrow), scratch)?),
         None => input.into_rows(),
     };

@@ -95,6 +95,7 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
         return usage("an index holds no bits, so --packed needs the data file");
     }
     let index = super::open(config, &args.corpus)?;
+    let had_codes = !index.lacks_codes();
     let origin = Origin::decode(index.attachment());
     let training = index.training();
     let trained = training.map(|training| training.metric());
@@ -177,6 +178,13 @@ pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Fa
     })?;
     index.check_files()?;
     drop(progress);
+    if had_codes && index.lacks_codes() {
+        let file = args.corpus.display();
+        let warning = format_args!(
+            "the codes or nodes of {file} are damaged, so the search did without them; `index prepare {file}` writes them"
+        );
+        notice::warning(config, warning);
+    }
     notice::detail(config, format_args!("search stages: {stats}"));
     let stale = probing.is_some_and(|probing| probing.is_stale);
     if let Some(training) = training.filter(|_| stale) {
