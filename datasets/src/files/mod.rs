@@ -41,6 +41,8 @@ pub use cells::field::Heading;
 pub use cells::gaps::Gaps;
 pub(crate) use cells::gaps::{Placeholders, Tally};
 pub use cells::id_spelling::IdSpelling;
+#[doc(hidden)]
+pub use cells::preference::Preference;
 pub use cells::spelling::CellType;
 #[doc(hidden)]
 pub use columns::{Chosen, Kind as ColumnKind, is_id};
@@ -59,10 +61,13 @@ pub use rows::precision::{EMBEDDING_COLUMNS, HEAD_ROWS, Loss, are_embeddings, is
 pub(crate) use rows::precision::{TOLERANCE, distance};
 use rows::rounding::narrowed;
 pub use rows::scaling::Scaling;
+pub(crate) use rows::wide::Given;
 pub use rows::wide::{WideRows, WideView};
 pub use source::Dialect;
 #[doc(hidden)]
 pub use tables::columnar::{ArrowNumbers, ArrowTable};
+#[doc(hidden)]
+pub use tables::new_columns::{NewColumn, NewValues};
 pub use tables::table::{Cells, KeepableColumns, KeptColumns, Keys, Table};
 pub use texts::{TextOptions, Texts, load_texts};
 
@@ -147,6 +152,9 @@ pub enum Narrowing {
     Keep,
     /// Rounds them in any case, which suits the cosine and the dot product.
     Round,
+    /// As [`Keep`](Self::Keep), but also in embeddings, so that rows are equal only if all their digits are.
+    #[doc(hidden)]
+    KeepAll,
 }
 
 /// Which columns of a table, or arrays of an archive, [`load`] reads. By default it finds them itself.

@@ -42,6 +42,19 @@ pub struct Extent {
 }
 
 impl Extent {
+    /// That of both tables together.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beside(self, other: Self) -> Self {
+        Self {
+            rows: self.rows.saturating_add(other.rows),
+            dim: self.dim.max(other.dim),
+            row_bytes: self.row_bytes.max(other.row_bytes),
+            id_bytes: self.id_bytes.saturating_add(other.id_bytes),
+            decoder_bytes: self.decoder_bytes.max(other.decoder_bytes),
+        }
+    }
+
     /// `None` unless all files are Parquet, and the options choose a column of vectors that is read as it is. Loading
     /// will report any error.
     #[must_use]

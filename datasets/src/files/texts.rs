@@ -32,6 +32,9 @@ pub struct TextOptions {
     /// Spell numbers and times as an import stores them, which depends on the format. By default they have one
     /// spelling in all formats, so that they can be compared.
     pub as_stored: bool,
+    /// Keep the spaces around the cells of CSV and around lines.
+    #[doc(hidden)]
+    pub keeps_spaces: bool,
 }
 
 impl TextOptions {
@@ -299,7 +302,7 @@ fn append(
             } else if has_two_spellings && let Some(text) = field.text.clone() {
                 field.text = Some(respelling.choose_for(&names[at], text, Some(field)));
             }
-            cells.push(field.take_text(is_plain));
+            cells.push(field.take_text(is_plain && !options.keeps_spaces));
         }
 
         if let Some(at) = id

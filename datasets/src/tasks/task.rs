@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::io;
 use std::time::Duration;
 
 use tensor_kernels::internal::working_memory::{self, sparse_index_bytes};
-use tensor_kernels::{BackendKind, Kernels, RunInfo, SparseBatch, Threads};
+use tensor_kernels::{BackendKind, Control, KernelError, Kernels, RunInfo, SparseBatch, Threads};
 
 use super::frontend::Frontend;
 use super::metric::RowMetric;
@@ -20,6 +21,19 @@ const PAIRS_PER_ROW: f64 = 1_000.0;
 #[must_use]
 pub fn with_memory_budget(kernels: &Kernels) -> Kernels {
     working_memory::with_memory_budget(kernels.clone(), available_memory)
+}
+
+/// The control of the kernels, or else one that nobody reads.
+pub(super) fn control_of(kernels: &Kernels) -> Control {
+    kernels.control().cloned().unwrap_or_default()
+}
+
+/// The error of work in memory, which may have been cancelled.
+pub(super) fn failure<F: Frontend>(frontend: &F, error: io::Error) -> F::Error {
+    match error.kind() {
+        io::ErrorKind::Interrupted => KernelError::Cancelled.into(),
+        _ => frontend.too_large(error),
+    }
 }
 
 /// How a task was done.

@@ -2,9 +2,10 @@
 //!
 //! `words` folds a text and splits it. `tfidf` weighs its terms, and `shingles` hashes its runs of words. `table` says
 //! which of the two suits a row, and `conditions` which rows differ although their score is high. `warnings` finds the
-//! texts on which either score misleads.
+//! texts on which either score misleads. `containment` scores the share of a test item that a document has.
 
 pub(crate) mod conditions;
+pub(crate) mod containment;
 pub(crate) mod json_text;
 mod numbers;
 mod progress;

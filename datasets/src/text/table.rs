@@ -32,6 +32,22 @@ impl<'a> TextTable<'a> {
         self.cells.len() / self.width
     }
 
+    /// The number of cells in a row.
+    #[must_use]
+    pub const fn width(self) -> usize {
+        self.width
+    }
+
+    /// Which of some tables has a row that is numbered through all of them, and its number there.
+    pub(crate) fn locate(tables: &[Self], mut row: usize) -> (usize, usize) {
+        let mut part = 0;
+        while row >= tables[part].rows() {
+            row -= tables[part].rows();
+            part += 1;
+        }
+        (part, row)
+    }
+
     /// The cells of a row, including the empty ones.
     #[must_use]
     pub fn cells(self, row: usize) -> &'a [&'a str] {

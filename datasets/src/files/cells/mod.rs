@@ -6,5 +6,6 @@ pub(super) mod gaps;
 pub(super) mod id_spelling;
 pub(super) mod marks;
 pub(super) mod non_finite;
+pub(super) mod preference;
 pub(super) mod row_text;
 pub(super) mod spelling;

@@ -28,6 +28,7 @@ enum Kept {
 #[derive(Debug)]
 pub(crate) struct GivenValues {
     kept: Kept,
+    rounds_embeddings: bool,
     /// The values from the position `start` on. Zero stands for a value that f32 holds.
     tail: Vec<f64>,
     start: usize,
@@ -45,6 +46,7 @@ impl GivenValues {
         let is_needed = options.narrowing != Narrowing::Round && options.bits.is_none();
         Self {
             kept: if is_needed { Kept::All } else { Kept::None },
+            rounds_embeddings: options.narrowing != Narrowing::KeepAll,
             tail: Vec::new(),
             start: 0,
             large: Vec::new(),
@@ -86,7 +88,7 @@ impl GivenValues {
         if self.start + self.tail.len() != end {
             self.skip_to(end);
         }
-        if dim >= EMBEDDING_COLUMNS && self.rows.is_multiple_of(HEAD_ROWS) {
+        if self.rounds_embeddings && dim >= EMBEDDING_COLUMNS && self.rows.is_multiple_of(HEAD_ROWS) {
             self.look_for_embeddings(dim);
         }
         if self.tail.len() + dim > self.tail.capacity() { self.make_room(dim) } else { Ok(()) }
@@ -147,8 +149,9 @@ impl GivenValues {
             Some(file) => self.complete_file(&file, view)?,
             None if self.tail.is_empty() && self.large.is_empty() => return Ok(rounded),
             None => {
+                let rounds_embeddings = self.rounds_embeddings;
                 let values = self.complete_in_memory(view)?;
-                if are_embeddings(&values, view.dim()) {
+                if rounds_embeddings && are_embeddings(&values, view.dim()) {
                     return Ok(rounded);
                 }
                 Given::Memory(values)

@@ -129,10 +129,12 @@ impl Rounding {
 /// The rows of a whole path as [`Narrowing`] asks for them.
 pub(crate) fn narrowed(rows: Rows, context: &Context<'_>) -> Result<Rows, Fault> {
     match rows {
-        Rows::Wide(rows) if context.options.narrowing != Narrowing::Keep => match rows.view().loss() {
-            Some(loss) => Err(refusal(loss, &context.columns)),
-            None => Ok(rows.into_rounded()),
-        },
+        Rows::Wide(rows) if !matches!(context.options.narrowing, Narrowing::Keep | Narrowing::KeepAll) => {
+            match rows.view().loss() {
+                Some(loss) => Err(refusal(loss, &context.columns)),
+                None => Ok(rows.into_rounded()),
+            }
+        }
         rows => Ok(rows),
     }
 }

@@ -1,5 +1,6 @@
 //! What other programs read as columns although no file stores it as one: the values in the names of folders
-//! (`year=2024`), and an index that pandas stored as a range. A copy has them after its other columns.
+//! (`year=2024`), and an index that pandas stored as a range. A copy has them after its other columns,
+//! and new columns in the same way.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use arrow_array::{ArrayRef, Int64Array, StringArray};
 use arrow_schema::{DataType, Schema};
 use percent_encoding::percent_decode_str;
 
+use super::new_columns::{NewColumn, NewValues};
 use super::range_index::{self, PANDAS, RangeIndex};
 use crate::files::cells::field::{Field, Scalar};
 use crate::files::rows::rounding::Number;
@@ -28,6 +30,8 @@ enum Values {
     /// The value of the part's first row, and the step from one row to the next.
     Integers(Vec<Option<(i64, i64)>>),
     Texts(Vec<Option<String>>),
+    /// For a table of one part, with the position of its first row among the values.
+    New(NewValues, usize),
 }
 
 impl AddedColumn {
@@ -69,6 +73,15 @@ impl AddedColumn {
         Some(Self { name, is_index: true, values })
     }
 
+    /// A new column of one shard, which begins with this row of the corpus.
+    pub(crate) fn of_shard(column: &NewColumn, first_row: usize) -> Self {
+        Self {
+            name: column.name.clone(),
+            is_index: false,
+            values: Values::New(column.values.clone(), first_row),
+        }
+    }
+
     /// The cell of a row, which is counted within its part.
     pub(crate) fn cell(&self, part: usize, row: usize) -> Field {
         let cell = match &self.values {
@@ -76,6 +89,7 @@ impl AddedColumn {
                 integer(parts[part], row).map(|value| Field::of_number(Number::Int(value)))
             }
             Values::Texts(parts) => parts[part].as_deref().map(|text| Field::new(Scalar::Text, text)),
+            Values::New(values, start) => values.cell(start + row),
         };
         cell.unwrap_or_default()
     }
@@ -88,11 +102,13 @@ impl AddedColumn {
                 Arc::new(Int64Array::from_iter(rows.map(|row| integer(parts[part], row))))
             }
             Values::Texts(parts) => Arc::new(StringArray::from_iter(rows.map(|_| parts[part].as_deref()))),
+            Values::New(values, start) => values.array(rows.map(|row| start + row)),
         }
     }
 
     pub(crate) fn field(&self) -> arrow_schema::Field {
-        let data_type = match self.values {
+        let data_type = match &self.values {
+            Values::New(values, _) => values.data_type(),
             Values::Integers(_) => DataType::Int64,
             Values::Texts(_) => DataType::Utf8,
         };

@@ -1,4 +1,4 @@
-//! The first pass: makes the set of shingles of each row, and notes what the user should know about the texts.
+//! The first pass: gives each row to a sink, which may hash it, and notes what the user should know about the texts.
 
 use std::io;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 use tensor_kernels::Control;
 
 use super::pass::{HASHING_GROWTH, Pass, Reader};
-use super::sets::{BatchPosition, SetBatch, SetStore};
-use super::{Corpus, CorpusError, DedupeOptions};
+use super::sets::BatchPosition;
+use super::{Corpus, CorpusError, ScanOptions};
 use crate::files::tables::shards::{Batch, Shard, TextColumns, TextRow};
-use crate::files::{CellType, Gaps, Placeholders, Table, Tally, TextOptions};
-use crate::text::shingles::{ShingleSet, Shingler};
+use crate::files::{CellType, Gaps, Placeholders, Preference, Tally, TextOptions};
+use crate::memory::check_memory;
 
 /// What was read.
 #[derive(Debug)]
@@ -22,13 +22,13 @@ pub struct Summary {
     pub column: String,
     pub id_column: Option<String>,
     pub rows: usize,
-    /// The sum of the sizes of all sets.
-    pub shingles: usize,
+    /// The sum of the sizes of all sets, if the rows were compared by their shingles.
+    pub shingles: Option<usize>,
     /// As [`Texts::warnings`](crate::files::Texts::warnings).
     pub warnings: Vec<String>,
     /// As [`Gaps::warnings`].
     pub gap_warnings: Vec<String>,
-    /// The rows without a word.
+    /// The rows with nothing to compare.
     pub empty_rows: usize,
     pub first_empty_row: Option<usize>,
 }
@@ -46,6 +46,7 @@ pub(super) struct HashedShard {
 #[derive(Default)]
 struct Statistics {
     shingles: usize,
+    preferences: Vec<Preference>,
     empty: Tally,
     gaps: Gaps,
     placeholders: Placeholders,
@@ -53,11 +54,17 @@ struct Statistics {
 
 impl Statistics {
     /// Adds those of later rows, whose numbers count from `offset`.
-    fn append(&mut self, later: &Self, offset: usize) {
+    fn append(&mut self, later: &Self, offset: usize) -> Result<(), CorpusError> {
+        if later.preferences.len() > self.preferences.capacity() - self.preferences.len() {
+            let bytes = size_of_val(&*self.preferences) + size_of_val(&*later.preferences);
+            check_memory(2 * bytes as u64).map_err(CorpusError::Resources)?;
+        }
+        self.preferences.extend_from_slice(&later.preferences);
         self.shingles += later.shingles;
         self.empty.append(&later.empty, offset);
         self.gaps.append_counts(&later.gaps, offset);
         self.placeholders.append(&later.placeholders);
+        Ok(())
     }
 }
 
@@ -66,89 +73,87 @@ struct HashedBatch {
     line_bytes: Vec<u32>,
 }
 
-/// Takes the sets of the rows, a batch at a time on any thread.
-pub(super) trait SetSink: Sync {
-    /// One thread's work on a batch.
+/// Takes the rows, a batch at a time on any thread.
+pub(super) trait RowSink: Sync {
+    /// One thread's buffers, and its work on a batch.
     type Pending: Default;
 
-    /// Whether the sets must have their messages.
-    const NEEDS_MESSAGES: bool = false;
+    /// Whether the sizes that it returns count shingles.
+    const HAS_SHINGLES: bool;
 
-    /// May respell the cells before their text is made.
-    fn spell(&self, _cells: &mut [String]) {}
-
-    fn add(&self, pending: &mut Self::Pending, row: &mut TextRow, set: ShingleSet<'_>);
+    /// Returns the size of what is compared of the row. Unless it `is_matchable`, it is too incomplete to be in a pair.
+    fn add(&self, pending: &mut Self::Pending, row: &mut TextRow, is_matchable: bool) -> usize;
 
     /// Writes the batch to a scratch file, and leaves `pending` ready for the next.
     fn end_batch(&self, pending: &mut Self::Pending, position: BatchPosition) -> io::Result<()>;
 }
 
-impl SetSink for SetStore {
-    type Pending = SetBatch;
-
-    const NEEDS_MESSAGES: bool = true;
-
-    fn add(&self, sets: &mut SetBatch, _: &mut TextRow, set: ShingleSet<'_>) {
-        sets.push(set);
-    }
-
-    fn end_batch(&self, sets: &mut SetBatch, position: BatchPosition) -> io::Result<()> {
-        let appended = self.append(position, sets);
-        sets.clear();
-        appended
-    }
-}
-
-#[derive(Default)]
-struct Buffers<P> {
-    shingler: Option<Shingler>,
-    pending: P,
+/// The result of the pass.
+pub(super) struct Hashed {
+    pub(super) shards: Vec<HashedShard>,
+    pub(super) summary: Summary,
+    /// For each row, if the options name such a column.
+    pub(super) preferences: Vec<Preference>,
 }
 
 pub(super) struct Hashing<'a, S> {
     pub(super) corpus: &'a Corpus,
-    pub(super) options: &'a DedupeOptions,
+    pub(super) options: &'a ScanOptions,
     pub(super) sink: &'a S,
 }
 
-impl<S: SetSink> Hashing<'_, S> {
-    pub(super) fn run(&self, control: &Control) -> Result<(Vec<HashedShard>, Summary), CorpusError> {
-        let text_options = self.corpus.text_options(self.options)?;
+impl<S: RowSink> Hashing<'_, S> {
+    pub(super) fn run(&self, control: &Control) -> Result<Hashed, CorpusError> {
+        let (first, columns) = self.corpus.first_columns(self.options)?;
+        // Every shard must have the columns of the first.
+        let text_options =
+            TextOptions { column: Some(columns.texts().join(",")), ..self.options.text_options() };
+        let prefer = self.options.prefer.as_deref().map(|name| first.preferred_column(name)).transpose()?;
         let results = Pass::new(self.corpus, control, HASHING_GROWTH).run(|reader| {
-            self.hash_shard(reader, &text_options).map_err(|error| self.corpus.explain(reader.index, error))
+            self.hash_shard(reader, &text_options, prefer.as_deref())
+                .map_err(|error| self.corpus.explain(reader.index, error))
         })?;
 
         let mut shards = Vec::new();
         let mut statistics = Statistics::default();
         let mut rows = 0;
         for (shard, own) in results {
-            statistics.append(&own, rows);
+            statistics.append(&own, rows)?;
             rows += shard.rows;
             shards.push(shard);
         }
+        let preferences = std::mem::take(&mut statistics.preferences);
         let summary = self.summarize(&shards, statistics, rows)?;
-        Ok((shards, summary))
+        Ok(Hashed { shards, summary, preferences })
     }
 
     fn hash_shard<'a>(
         &'a self,
-        reader: &mut Reader<'_, '_, 'a, Buffers<S::Pending>, HashedBatch>,
+        reader: &mut Reader<'_, '_, 'a, S::Pending, HashedBatch>,
         text_options: &TextOptions,
+        prefer: Option<&str>,
     ) -> Result<(HashedShard, Statistics), CorpusError> {
         let mut statistics = Statistics::default();
         let shard = reader.shard;
-        let Some(columns) = shard.text_columns(text_options, || reader.admit_long_line())?.map(Arc::new)
-        else {
+        let Some(mut columns) = shard.text_columns(text_options, || reader.admit_long_line())? else {
             return Ok((HashedShard::default(), statistics));
         };
+        if let Some(name) = prefer {
+            // A line without the key has no value.
+            columns.add_preferences(if shard.has_lines() {
+                name.to_owned()
+            } else {
+                shard.preferred_column(name)?
+            });
+        }
+        let columns = Arc::new(columns);
 
         let index = reader.index;
         let shared = Arc::clone(&columns);
-        let hash =
-            move |buffers: &mut Buffers<S::Pending>, batch| self.hash_batch(index, &shared, batch, buffers);
+        let hash = move |buffers: &mut S::Pending, batch| self.hash_batch(index, &shared, batch, buffers);
         let mut line_bytes = Vec::new();
         let rows = reader.read(Some(&columns), hash, |batch| {
-            statistics.append(&batch.statistics, 0);
+            statistics.append(&batch.statistics, 0)?;
             line_bytes.extend(batch.line_bytes);
             Ok(())
         })?;
@@ -162,7 +167,7 @@ impl<S: SetSink> Hashing<'_, S> {
         index: usize,
         columns: &TextColumns,
         batch: Batch,
-        buffers: &mut Buffers<S::Pending>,
+        buffers: &mut S::Pending,
     ) -> Result<HashedBatch, CorpusError> {
         let shard = &self.corpus.shards()[index];
         let position = BatchPosition { shard: index as u32, batch: batch.first_row as u32 };
@@ -174,9 +179,7 @@ impl<S: SetSink> Hashing<'_, S> {
         let mut statistics = Statistics::default();
         if batch.rows > 0 {
             shard.decode(batch, columns, |_| true, |row| self.hash_row(row, buffers, &mut statistics))?;
-            self.sink
-                .end_batch(&mut buffers.pending, position)
-                .map_err(|error| self.corpus.scratch_error(error))?;
+            self.sink.end_batch(buffers, position).map_err(|error| self.corpus.scratch_error(error))?;
         }
         Ok(HashedBatch { statistics, line_bytes })
     }
@@ -184,28 +187,24 @@ impl<S: SetSink> Hashing<'_, S> {
     fn hash_row(
         &self,
         row: &mut TextRow,
-        buffers: &mut Buffers<S::Pending>,
+        buffers: &mut S::Pending,
         statistics: &mut Statistics,
     ) -> Result<(), CorpusError> {
         statistics.gaps.add_row(row.number, &row.cells, row.is_unknown).map_err(CorpusError::Resources)?;
         let is_matchable = statistics.gaps.unmatchable.pop().is_none();
 
-        self.sink.spell(&mut row.cells);
-        let text = row.text();
-        let shingler = buffers.shingler.get_or_insert_with(|| Shingler::new(&self.options.shingles));
-        let set = if S::NEEDS_MESSAGES {
-            shingler.set_with_messages(&text, &row.cells)
-        } else {
-            shingler.set_of(&text)
-        };
-        statistics.placeholders.add(&text);
-        statistics.shingles += set.columns.len();
-        if set.columns.is_empty() {
-            statistics.empty.add(row.number);
+        statistics.preferences.extend(row.preference);
+        if let [first, others @ ..] = &*row.cells
+            && others.iter().all(String::is_empty)
+        {
+            statistics.placeholders.add(first);
         }
 
-        let set = if is_matchable { set } else { ShingleSet { columns: &[], hashes: &[], messages: &[] } };
-        self.sink.add(&mut buffers.pending, row, set);
+        let size = self.sink.add(buffers, row, is_matchable);
+        statistics.shingles += size;
+        if size == 0 {
+            statistics.empty.add(row.number);
+        }
         Ok(())
     }
 
@@ -228,7 +227,7 @@ impl<S: SetSink> Hashing<'_, S> {
             column: columns.texts().join(","),
             id_column: columns.id().cloned(),
             rows,
-            shingles: statistics.shingles,
+            shingles: S::HAS_SHINGLES.then_some(statistics.shingles),
             warnings: listing
                 .warnings
                 .iter()
@@ -245,18 +244,12 @@ impl<S: SetSink> Hashing<'_, S> {
 
 impl Corpus {
     /// The types of the compared columns, by the first rows.
-    pub(super) fn column_types(&self, options: &DedupeOptions) -> Result<Vec<CellType>, CorpusError> {
+    pub(super) fn column_types(&self, options: &ScanOptions) -> Result<Vec<CellType>, CorpusError> {
         let (shard, columns) = self.first_columns(options)?;
         Ok(shard.sample_types(&columns))
     }
 
-    /// Every shard must have the columns of the first.
-    fn text_options(&self, options: &DedupeOptions) -> Result<TextOptions, CorpusError> {
-        let (_, columns) = self.first_columns(options)?;
-        Ok(TextOptions { column: Some(columns.texts().join(",")), ..options.text_options() })
-    }
-
-    fn first_columns(&self, options: &DedupeOptions) -> Result<(&Shard, TextColumns), CorpusError> {
+    pub(super) fn first_columns(&self, options: &ScanOptions) -> Result<(&Shard, TextColumns), CorpusError> {
         for (index, shard) in self.shards().iter().enumerate() {
             let explain = |error| self.explain(index, self.listing.mention_left_out(error).into());
             if let Some(columns) = shard.text_columns(&options.text_options(), || Ok(())).map_err(explain)? {
@@ -278,11 +271,5 @@ impl Corpus {
             }
             error => error,
         }
-    }
-
-    /// The table of those of its hashed `shards` that have columns.
-    pub(super) fn table(&self, shards: &[HashedShard]) -> Result<Table, CorpusError> {
-        let with_columns = (0..shards.len()).filter(|&index| shards[index].columns.is_some());
-        Ok(self.listing.table(with_columns, shards.iter().map(|shard| shard.rows).sum())?)
     }
 }

@@ -4,13 +4,14 @@ use std::io;
 
 use rayon::ThreadPoolBuilder;
 use rayon::prelude::*;
-use tensor_kernels::{Control, Threshold};
+use tensor_kernels::Control;
 
-use super::DroppedRows;
 use super::sets::{BatchPosition, SetBatch, SetError, SetStore};
+use super::{DroppedRows, ShingleCriteria};
 use crate::memory::check_memory;
+use crate::tasks::precedence::Precedence;
+use crate::text::TextTable;
 use crate::text::shingles::Shingler;
-use crate::text::{ShingleOptions, TextTable};
 
 /// The usual share of hashing the texts in the time.
 const HASHING_SHARE: f64 = 0.6;
@@ -21,16 +22,19 @@ const ROW_BYTES: usize = 32;
 /// The budget is the size of the texts, but at least this.
 const MIN_BUDGET: usize = 32 << 20;
 
-/// The duplicates among some `rows` of a table, numbered by their positions there. The threshold must be above 0.
+/// The duplicates among some `rows` of a table, of which so many first ones are older. The result numbers
+/// the others from 0, and then those. The threshold must be above 0.
 ///
 /// A cancelled search gives [`io::ErrorKind::Interrupted`].
 pub(in crate::tasks) fn dropped_among(
     table: TextTable<'_>,
     rows: &[u32],
-    options: &ShingleOptions,
-    threshold: Threshold,
+    older_rows: usize,
+    criteria: ShingleCriteria,
     control: &Control,
 ) -> io::Result<DroppedRows> {
+    let ShingleCriteria { shingles: options, threshold } = &criteria;
+    let precedence = Precedence { older_rows, order: None };
     let bytes_of = |&row: &u32| table.bytes(row as usize) + ROW_BYTES;
     let budget = rows.iter().map(bytes_of).sum::<usize>().max(MIN_BUDGET) as u64;
     check_memory(budget)?;
@@ -59,8 +63,9 @@ pub(in crate::tasks) fn dropped_among(
     let pool = ThreadPoolBuilder::new().num_threads(threads).build().map_err(io::Error::other)?;
     let buffers = || (Shingler::new(options), SetBatch::default());
     let hashed = pool.install(|| batches.par_iter().enumerate().try_for_each_init(buffers, hash));
-    let found = hashed
-        .and_then(|()| pool.install(|| store.find_duplicates(threshold, options.words, control, &drop)));
+    let found = hashed.and_then(|()| {
+        pool.install(|| store.find_duplicates(*threshold, options.words, precedence, control, &drop))
+    });
     found.map_err(|error| match error {
         SetError::Cancelled => io::ErrorKind::Interrupted.into(),
         SetError::Io(error) => error,

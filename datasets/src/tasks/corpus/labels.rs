@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use super::{DedupeOptions, DroppedRows, Labels, Row};
+use super::{DroppedRows, Labels, Row, ScanOptions};
 use crate::files::tables::shards::TextRow;
 use crate::scratch::ScratchFile;
 
@@ -30,15 +30,22 @@ pub(super) struct LabelStore {
 }
 
 impl LabelStore {
-    pub(super) fn new(scratch: &Path, options: &DedupeOptions, dropped: &DroppedRows) -> io::Result<Self> {
+    /// For a corpus whose rows have these `numbers` among the `dropped` ones and their kept rows.
+    pub(super) fn new(
+        scratch: &Path,
+        options: &ScanOptions,
+        dropped: &DroppedRows,
+        numbers: Range<usize>,
+    ) -> io::Result<Self> {
         let has_ids = options.labels != Labels::None && options.id_column.is_some();
         let has_texts = options.labels == Labels::IdsAndTexts;
-        let labeled_rows = if has_ids || has_texts { options.labeled_rows } else { 0 };
+        let labeled_rows = if has_ids || has_texts { options.labeled_rows.unwrap_or(usize::MAX) } else { 0 };
 
-        let mut wanted = vec![0_u64; dropped.rows().div_ceil(WORD_BITS)];
+        let mut wanted = vec![0_u64; numbers.len().div_ceil(WORD_BITS)];
         for pair in dropped.iter().take(labeled_rows) {
             let pair = pair?;
-            for row in [pair.row, pair.kept] {
+            for number in [pair.row, pair.kept].into_iter().filter(|number| numbers.contains(number)) {
+                let row = number - numbers.start;
                 wanted[row / WORD_BITS] |= 1 << (row % WORD_BITS);
             }
         }
@@ -68,8 +75,8 @@ impl LabelStore {
         self.offset_of(row).is_some_and(|offset| offset.load(Relaxed) == LACKING)
     }
 
-    pub(super) fn lacks_any(&self, mut rows: Range<usize>) -> bool {
-        rows.any(|row| self.lacks(row))
+    pub(super) fn last_lacking(&self, mut rows: Range<usize>) -> Option<usize> {
+        rows.rfind(|&row| self.lacks(row))
     }
 
     pub(super) const fn writer(&self) -> LabelWriter<'_> {

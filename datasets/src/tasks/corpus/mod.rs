@@ -1,17 +1,19 @@
-//! Removes the near-duplicates of a corpus that need not fit in memory, for the command and for Python.
+//! Removes the duplicates of a corpus that need not fit in memory, for the command and for Python.
 //!
-//! 1. [`Corpus::find_duplicates`] reads the shards, and stores each row's set of shingles in scratch files. No text
-//!    stays in memory.
+//! 1. [`Corpus::find_duplicates`] reads the shards, and stores each row's set of shingles, or its bytes, in scratch
+//!    files. No text stays in memory.
 //! 2. `sets` finds the rows to drop, which are those that a comparison in memory would drop.
-//! 3. The [`Deduplication`] reads the shards again, and writes the kept rows as shards or as one file.
+//! 3. The [`FilteredCorpus`] reads the shards again, and writes the kept rows as shards or as one file.
 //!
-//! [`Corpus::find_pairs`] takes the same first pass, but looks each row up among a few other texts.
+//! [`Corpus::find_contaminated`] and [`Corpus::find_pairs`] take the same first pass, but look each row up among a few other texts.
 //!
 //! Neither the budget nor the threads change the answer, the output's bytes, or which bad line is reported. Each step
 //! reports its progress to a [`Control`](tensor_kernels::Control), and stops when that is cancelled.
 
+mod decontamination;
 mod deduplication;
 mod error;
+mod filtered;
 mod frame;
 mod hashing;
 mod hugging_face;
@@ -23,7 +25,7 @@ mod options;
 mod output_folder;
 mod pairing;
 mod pass;
-mod review;
+mod scanned;
 mod scheduler;
 mod sets;
 mod write_file;
@@ -31,13 +33,14 @@ mod write_shards;
 
 use std::path::{Path, PathBuf};
 
-pub use self::deduplication::{Deduplication, Duplicate};
+pub use self::deduplication::DuplicateRule;
 pub use self::error::CorpusError;
+pub use self::filtered::{Duplicate, FilteredCorpus};
 pub use self::hashing::Summary;
 pub(super) use self::in_memory::dropped_among;
 pub use self::lookup::SetScore;
 pub use self::numbering::{NumberedCorpus, Row};
-pub use self::options::{DedupeOptions, Labels, Resources};
+pub use self::options::{Labels, Resources, ScanOptions, ShingleCriteria};
 pub use self::output_folder::OutputFolder;
 pub use self::pairing::{PairedRow, Pairing};
 pub use self::sets::{BudgetWarning, DroppedRow, DroppedRows};
@@ -88,6 +91,12 @@ impl Corpus {
     pub fn has_only_lines(&self) -> bool {
         let has_no_partitions = |table: Table| table.partitions().is_empty();
         self.shards().iter().all(Shard::has_lines) && self.all_shards().is_ok_and(has_no_partitions)
+    }
+
+    /// Whether the shards are tables, and not `.npy`.
+    #[must_use]
+    pub fn has_columns(&self) -> bool {
+        !self.shards().iter().any(Shard::is_npy)
     }
 
     /// The formats of one file that the shards can be copied to.

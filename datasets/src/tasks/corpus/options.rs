@@ -18,36 +18,29 @@ pub struct Resources {
     pub scratch: PathBuf,
 }
 
-/// How [`Corpus::find_duplicates`](super::Corpus::find_duplicates) and [`find_pairs`](super::Corpus::find_pairs)
-/// compare rows.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct DedupeOptions {
-    /// As [`TextOptions::column`](crate::files::TextOptions::column).
-    pub column: Option<String>,
-    pub id_column: Option<String>,
+/// When two texts are near copies, or a pair.
+#[derive(Debug, Clone, Copy)]
+pub struct ShingleCriteria {
     pub shingles: ShingleOptions,
     /// The least score of a pair. For duplicates that is a Jaccard index.
     pub threshold: Threshold,
-    pub labels: Labels,
-    /// Only so many of the first dropped rows get labels.
-    pub labeled_rows: usize,
 }
 
-impl DedupeOptions {
-    /// Compares the only column, and collects no labels.
-    #[must_use]
-    pub const fn new(shingles: ShingleOptions, threshold: Threshold) -> Self {
-        Self {
-            column: None,
-            id_column: None,
-            shingles,
-            threshold,
-            labels: Labels::None,
-            labeled_rows: usize::MAX,
-        }
-    }
+/// What is read of each row of a corpus. The default compares the only column, and collects no labels.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ScanOptions {
+    /// As [`TextOptions::column`](crate::files::TextOptions::column).
+    pub column: Option<String>,
+    pub id_column: Option<String>,
+    /// Of two duplicates, the one with the higher value in this column stays.
+    pub prefer: Option<String>,
+    pub labels: Labels,
+    /// Only so many of the first dropped rows get labels.
+    pub labeled_rows: Option<usize>,
+}
 
+impl ScanOptions {
     pub(super) fn text_options(&self) -> TextOptions {
         TextOptions {
             column: self.column.clone(),
@@ -57,10 +50,11 @@ impl DedupeOptions {
     }
 }
 
-/// What [`Deduplication::dropped_rows`](super::Deduplication::dropped_rows) tells of a row beside its place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// What [`FilteredCorpus::dropped_rows`](super::FilteredCorpus::dropped_rows) tells of a row beside its place.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Labels {
+    #[default]
     None,
     Ids,
     IdsAndTexts,

@@ -8,14 +8,15 @@ use std::sync::{Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 use tensor_kernels::Control;
 
-use super::hashing::{HashedShard, Hashing, SetSink};
+use super::hashing::{Hashed, HashedShard, Hashing, RowSink};
 use super::lookup::{Counts, Lookup, SetScore};
 use super::sets::BatchPosition;
-use super::{Corpus, CorpusError, DedupeOptions, NumberedCorpus, Row, Summary};
+use super::{Corpus, CorpusError, NumberedCorpus, Row, ScanOptions, ShingleCriteria, Summary};
 use crate::files::tables::shards::TextRow;
 use crate::files::{CellType, Table, Texts};
 use crate::scratch::{ScratchFile, Segment};
-use crate::text::shingles::ShingleSet;
+use crate::text::ShingleOptions;
+use crate::text::shingles::Shingler;
 
 /// Up to this threshold, empty sets match others.
 const MAX_THRESHOLD_OF_EMPTY_SETS: f64 = 1e-4;
@@ -55,11 +56,12 @@ impl Corpus {
     pub fn find_pairs(
         &self,
         others: &mut Texts,
-        options: &DedupeOptions,
+        options: &ScanOptions,
+        criteria: ShingleCriteria,
         score: SetScore,
         control: &Control,
     ) -> Result<Pairing<'_>, CorpusError> {
-        if options.threshold.to_f64() <= MAX_THRESHOLD_OF_EMPTY_SETS {
+        if criteria.threshold.to_f64() <= MAX_THRESHOLD_OF_EMPTY_SETS {
             return Err(CorpusError::CannotStream("all texts are pairs at this threshold".to_owned()));
         }
 
@@ -70,14 +72,15 @@ impl Corpus {
             others.align(&own_types);
         }
 
-        let lookup = Lookup::new(others, &options.shingles, score, options.threshold);
+        let lookup = Lookup::new(others, &criteria.shingles, score, criteria.threshold);
         let sink = Collector {
             lookup: lookup.map_err(CorpusError::Resources)?,
+            shingles: criteria.shingles,
             types,
             file: ScratchFile::new(&self.resources.scratch).map_err(|error| self.scratch_error(error))?,
             batches: Mutex::default(),
         };
-        let (shards, summary) = Hashing { corpus: self, options, sink: &sink }.run(control)?;
+        let Hashed { shards, summary, .. } = Hashing { corpus: self, options, sink: &sink }.run(control)?;
 
         let mut batches = sink.batches.into_inner().unwrap_or_else(PoisonError::into_inner);
         batches.sort_unstable_by_key(|&(position, _)| position);
@@ -129,23 +132,29 @@ impl<'a> Pairing<'a> {
 /// Looks each row up, and stores those that have a partner.
 struct Collector {
     lookup: Lookup,
+    shingles: ShingleOptions,
     /// For each column, its type in the corpus and in the other texts. Empty if they have not equally many.
     types: Vec<(CellType, CellType)>,
     file: ScratchFile,
     batches: Mutex<Vec<(BatchPosition, Segment)>>,
 }
 
-impl SetSink for Collector {
-    type Pending = (Counts, Vec<StoredRow>);
+impl RowSink for Collector {
+    type Pending = (Option<Shingler>, Counts, Vec<StoredRow>);
 
-    fn spell(&self, cells: &mut [String]) {
-        for (cell, &(own, other)) in cells.iter_mut().zip(&self.types) {
+    const HAS_SHINGLES: bool = true;
+
+    fn add(
+        &self,
+        (shingler, counts, rows): &mut Self::Pending,
+        row: &mut TextRow,
+        is_matchable: bool,
+    ) -> usize {
+        for (cell, &(own, other)) in row.cells.iter_mut().zip(&self.types) {
             own.align(other, cell);
         }
-    }
-
-    fn add(&self, (counts, rows): &mut Self::Pending, row: &mut TextRow, set: ShingleSet<'_>) {
-        let partners = self.lookup.partners(set, counts);
+        let set = shingler.get_or_insert_with(|| Shingler::new(&self.shingles)).set_of(&row.text());
+        let partners = if is_matchable { self.lookup.partners(set, counts) } else { Vec::new() };
         if !partners.is_empty() {
             rows.push(StoredRow {
                 number_in_shard: row.number,
@@ -154,9 +163,10 @@ impl SetSink for Collector {
                 partners: partners.into_iter().map(|(row, score)| (row, score.to_bits())).collect(),
             });
         }
+        set.columns.len()
     }
 
-    fn end_batch(&self, (_, rows): &mut Self::Pending, position: BatchPosition) -> io::Result<()> {
+    fn end_batch(&self, (.., rows): &mut Self::Pending, position: BatchPosition) -> io::Result<()> {
         if !rows.is_empty() {
             let segment =
                 self.file.append_segment(position.batch, &serde_json::to_vec(&std::mem::take(rows))?)?;

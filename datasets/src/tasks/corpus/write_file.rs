@@ -8,7 +8,7 @@ use tensor_kernels::Control;
 
 use super::error::check_cancelled;
 use super::pass::{COPYING_GROWTH, Pass, Reader};
-use super::{CorpusError, Deduplication};
+use super::{CorpusError, FilteredCorpus};
 use crate::files::tables::shards::Batch;
 use crate::files::write::FileFormat;
 use crate::files::{Compression, Table};
@@ -25,13 +25,13 @@ pub struct OutputFile {
     pub is_new: bool,
 }
 
-impl Deduplication<'_> {
+impl FilteredCorpus<'_> {
     /// Writes the kept rows, and returns warnings about what the file changes.
     pub fn write_file(&self, out: OutputFile, control: &Control) -> Result<Vec<String>, CorpusError> {
-        let corpus = self.numbered.corpus;
+        let corpus = self.own.numbered.corpus;
         corpus.check_unchanged()?;
         if out.format != FileFormat::JsonLines || !corpus.has_only_lines() {
-            return self.copy_table(&corpus.table(&self.shards)?, out, control);
+            return self.copy_table(&corpus.table(&self.own.shards)?, out, control);
         }
 
         if out.is_new {
@@ -50,7 +50,7 @@ impl Deduplication<'_> {
         compression: Compression,
         control: &Control,
     ) -> Result<(), CorpusError> {
-        self.numbered.corpus.check_unchanged()?;
+        self.own.numbered.corpus.check_unchanged()?;
         self.append_lines(file, compression, control)
     }
 
@@ -61,7 +61,7 @@ impl Deduplication<'_> {
         compression: Compression,
         control: &Control,
     ) -> Result<(), CorpusError> {
-        let corpus = self.numbered.corpus;
+        let corpus = self.own.numbered.corpus;
         let framing = corpus.shared_framing(compression, corpus.bytes());
         let out = Mutex::new(framing.writer(file).map_err(CorpusError::Output)?);
 
@@ -78,7 +78,7 @@ impl Deduplication<'_> {
         let offsets = self.offsets();
         let file = Mutex::new(file);
 
-        Pass::new(self.numbered.corpus, control, COPYING_GROWTH).run(|reader| {
+        Pass::new(self.own.numbered.corpus, control, COPYING_GROWTH).run(|reader| {
             let mut offset = offsets[reader.index];
             self.copy_shard(reader, Ok, |kept| {
                 let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
@@ -98,23 +98,23 @@ impl Deduplication<'_> {
         mut write: impl FnMut(T) -> io::Result<()>,
     ) -> Result<(), CorpusError> {
         let index = reader.index;
-        if self.shards[index].rows == 0 {
+        if self.own.shards[index].rows == 0 {
             return Ok(());
         }
 
         let select =
             move |(): &mut (), batch| prepare(self.kept_lines(index, batch)?).map_err(CorpusError::Output);
         let rows = reader.read(None, select, |prepared| write(prepared).map_err(CorpusError::Output))?;
-        self.numbered.check_rows(index, rows)
+        self.own.numbered.check_rows(index, rows)
     }
 
     /// Where the lines of each shard begin in the file.
     fn offsets(&self) -> Vec<u64> {
         let mut offsets = Vec::new();
         let mut offset = 0;
-        for (index, shard) in self.shards.iter().enumerate() {
+        for (index, shard) in self.own.shards.iter().enumerate() {
             offsets.push(offset);
-            for (row, &bytes) in self.numbered.rows_of(index).zip(&shard.line_bytes) {
+            for (row, &bytes) in self.own.numbered.rows_of(index).zip(&shard.line_bytes) {
                 if self.dropped().is_kept(row) {
                     offset += u64::from(bytes);
                 }
@@ -124,10 +124,10 @@ impl Deduplication<'_> {
     }
 
     fn kept_lines(&self, index: usize, batch: Batch) -> Result<Vec<u8>, CorpusError> {
-        let shard = &self.numbered.corpus.shards()[index];
-        let lines = self.numbered.lines_of(index, &batch)?;
-        let first_row = self.numbered.rows_of(index).start + batch.first_row;
-        let line_bytes = &self.shards[index].line_bytes[batch.first_row..][..batch.rows];
+        let shard = &self.own.numbered.corpus.shards()[index];
+        let lines = self.own.numbered.lines_of(index, &batch)?;
+        let first_row = self.own.numbered.rows_of(index).start + batch.first_row;
+        let line_bytes = &self.own.shards[index].line_bytes[batch.first_row..][..batch.rows];
 
         let mut kept = Vec::with_capacity(batch.memory);
         for (at, &expected) in line_bytes.iter().enumerate() {
@@ -141,7 +141,7 @@ impl Deduplication<'_> {
             }
         }
 
-        self.collect_labels(index, batch)?;
+        self.own.collect_labels(index, batch)?;
         Ok(kept)
     }
 
@@ -163,7 +163,7 @@ impl Deduplication<'_> {
         let copied = table.copy_with_warnings(&keep, out.file, out.format);
 
         check_cancelled(control)?;
-        self.numbered.corpus.check_unchanged()?;
+        self.own.numbered.corpus.check_unchanged()?;
         let warnings = copied.map_err(CorpusError::Output)?;
         control.finish();
         Ok(warnings)

@@ -1,6 +1,6 @@
-//! Writes the kept rows of each shard to a file with the same name, format and compression.
+//! Writes the kept rows of each shard to a file with the same name, format and compression, perhaps with new columns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};
 
@@ -10,10 +10,13 @@ use tensor_kernels::internal::files::{ignore_unsupported, sync_file};
 use super::CorpusError::{self, Output};
 use super::frame::{Framing, Piece};
 use super::pass::{COPYING_GROWTH, MAX_READERS, Pass, Reader};
-use super::{Deduplication, NumberedCorpus, OutputFolder, hugging_face};
-use crate::files::copy_npy;
+use super::scanned::ScannedCorpus;
+use super::{FilteredCorpus, NumberedCorpus, OutputFolder, hugging_face};
+use crate::files::tables::added_columns::AddedColumn;
+use crate::files::tables::new_columns::extend_line;
 use crate::files::tables::range_index::RangeIndex;
 use crate::files::tables::shards::{Batch, Shard};
+use crate::files::{NewColumn, copy_npy};
 
 /// A smaller shard is always compressed by one thread.
 const MIN_SHARED_BYTES: u64 = 4 << 20;
@@ -32,12 +35,45 @@ impl NumberedCorpus<'_> {
     ) -> Result<Vec<String>, CorpusError> {
         ShardWriter::new(self, is_kept, None).run(folder, control)
     }
+
+    /// The same for all rows, with further columns. Shards of `.npy` cannot have any.
+    pub fn write_shards_with(
+        &self,
+        mut columns: Vec<NewColumn>,
+        folder: &OutputFolder,
+        control: &Control,
+    ) -> Result<Vec<String>, CorpusError> {
+        let mut taken = BTreeSet::new();
+        for (index, shard) in self.corpus.shards().iter().enumerate() {
+            if !self.rows_of(index).is_empty() {
+                taken.extend(shard.all_names()?);
+            }
+        }
+
+        let mut warnings = Vec::new();
+        for column in &mut columns {
+            let wanted = column.name.clone();
+            while taken.contains(&column.name) {
+                column.name.push('_');
+            }
+            if column.name != wanted {
+                warnings.push(format!(
+                    "the shards have a column `{wanted}`, so the new one is `{}`",
+                    column.name
+                ));
+            }
+        }
+        warnings
+            .extend(ShardWriter { columns, ..ShardWriter::new(self, &|_| true, None) }.run(folder, control)?);
+        Ok(warnings)
+    }
 }
 
-impl Deduplication<'_> {
+impl FilteredCorpus<'_> {
     /// Writes the kept rows, and returns warnings about shards that change their form or become empty.
     pub fn write_shards(&self, folder: &OutputFolder, control: &Control) -> Result<Vec<String>, CorpusError> {
-        ShardWriter::new(&self.numbered, &|row| self.dropped().is_kept(row), Some(self)).run(folder, control)
+        ShardWriter::new(&self.own.numbered, &|row| self.dropped().is_kept(row), Some(&self.own))
+            .run(folder, control)
     }
 }
 
@@ -51,9 +87,9 @@ enum Change {
 
 impl Change {
     /// For a shard that has rows.
-    fn of_form(shard: &Shard, loses_rows: bool) -> Result<Option<Self>, CorpusError> {
+    fn of_form(shard: &Shard, is_rewritten: bool) -> Result<Option<Self>, CorpusError> {
         if shard.is_document() {
-            return Ok(loses_rows.then_some(Self::Layout));
+            return Ok(is_rewritten.then_some(Self::Layout));
         }
         if !shard.has_lines() {
             return Ok(None);
@@ -79,7 +115,7 @@ impl Change {
         let count = names.len();
         let what = match &self {
             Self::Encoding => "shards in another encoding are written as UTF-8",
-            Self::Layout => "JSON documents that lose rows are written with one row on each line",
+            Self::Layout => "JSON documents that change are written with one row on each line",
             Self::Emptied => {
                 let first = names[..count.min(NAMED_EMPTY_SHARDS)].join(", ");
                 return format!(
@@ -96,25 +132,27 @@ struct ShardWriter<'a> {
     numbered: &'a NumberedCorpus<'a>,
     is_kept: &'a (dyn Fn(usize) -> bool + Sync),
     /// It collects its labels from the batches that pass by.
-    deduplication: Option<&'a Deduplication<'a>>,
+    scanned: Option<&'a ScannedCorpus<'a>>,
     /// Several threads compress a shard of this size. It does not depend on the threads, so neither does the output.
     min_shared_bytes: u64,
     /// An index that pandas stored as a range. If any row is dropped, it becomes a column of every shard.
     index: Option<RangeIndex>,
+    /// With any, all rows are kept.
+    columns: Vec<NewColumn>,
 }
 
 impl<'a> ShardWriter<'a> {
     fn new(
         numbered: &'a NumberedCorpus<'a>,
         is_kept: &'a (dyn Fn(usize) -> bool + Sync),
-        deduplication: Option<&'a Deduplication<'a>>,
+        scanned: Option<&'a ScannedCorpus<'a>>,
     ) -> Self {
         let min_shared_bytes = MIN_SHARED_BYTES.max(numbered.corpus.bytes() / MAX_READERS as u64);
         let mut shards = numbered.corpus.shards().iter().enumerate();
         let first = shards.find(|&(at, _)| !numbered.rows_of(at).is_empty());
         let index = first.and_then(|(_, shard)| shard.range_index());
         let index = index.filter(|_| !(0..numbered.rows()).all(is_kept));
-        Self { numbered, is_kept, deduplication, min_shared_bytes, index }
+        Self { numbered, is_kept, scanned, min_shared_bytes, index, columns: Vec::new() }
     }
 
     fn run(&'a self, folder: &OutputFolder, control: &'a Control) -> Result<Vec<String>, CorpusError> {
@@ -123,8 +161,11 @@ impl<'a> ShardWriter<'a> {
         let pass = Pass::new(corpus, control, COPYING_GROWTH);
         let pass = if corpus.shards().iter().any(Shard::has_lines) { pass } else { pass.without_batches() };
         let changes = pass.run(|reader| self.write(reader, folder))?;
-        let is_kept = (0..self.numbered.rows()).map(self.is_kept);
-        hugging_face::copy_descriptions(corpus.shards(), is_kept, folder).map_err(Output)?;
+        // A description lists the columns.
+        if self.columns.is_empty() {
+            let is_kept = (0..self.numbered.rows()).map(self.is_kept);
+            hugging_face::copy_descriptions(corpus.shards(), is_kept, folder).map_err(Output)?;
+        }
         Ok(Change::warnings(corpus.shards(), changes))
     }
 
@@ -136,11 +177,12 @@ impl<'a> ShardWriter<'a> {
         let shard = reader.shard;
         let rows = self.numbered.rows_of(reader.index);
         let loses_rows = shard.has_skipped_lines() || !rows.clone().all(self.is_kept);
-        let change = if rows.is_empty() { None } else { Change::of_form(shard, loses_rows)? };
+        let is_rewritten = loses_rows || (!self.columns.is_empty() && shard.bytes() > 0);
+        let change = if rows.is_empty() { None } else { Change::of_form(shard, is_rewritten)? };
 
         let file = folder.create_file(&shard.name).map_err(Output)?;
         let gains_index = self.index.is_some() && shard.range_index().is_some();
-        if !loses_rows && !gains_index && change.is_none() {
+        if !is_rewritten && !gains_index && change.is_none() {
             copy_whole(reader, &file)?;
         } else if shard.has_lines() {
             self.write_lines(reader, &file)?;
@@ -179,6 +221,14 @@ impl<'a> ShardWriter<'a> {
         let first_row = self.numbered.rows_of(index).start + batch.first_row;
         let is_kept = |at: &usize| (self.is_kept)(first_row + at);
         let lines = self.numbered.lines_of(index, &batch)?;
+        if !self.columns.is_empty() {
+            let mut extended = Vec::with_capacity(batch.memory);
+            for at in 0..batch.rows {
+                extend_line(lines.row(at), &self.columns, first_row + at, &mut extended).map_err(Output)?;
+            }
+            return Ok(extended);
+        }
+
         // A skipped line has become a blank one.
         let kept = if self.numbered.corpus.shards()[index].has_skipped_lines() {
             lines.only((0..batch.rows).filter(is_kept))
@@ -186,8 +236,8 @@ impl<'a> ShardWriter<'a> {
             lines.without((0..batch.rows).filter(|at| !is_kept(at)))
         };
 
-        if let Some(deduplication) = self.deduplication {
-            deduplication.collect_labels(index, batch)?;
+        if let Some(scanned) = self.scanned {
+            scanned.collect_labels(index, batch)?;
         }
         Ok(kept)
     }
@@ -209,8 +259,9 @@ impl<'a> ShardWriter<'a> {
             seen += 1;
             status.is_ok() && rows.contains(&row) && (self.is_kept)(row)
         };
+        let new = self.columns.iter().map(|column| AddedColumn::of_shard(column, rows.start)).collect();
         shard
-            .copy_columns(self.index.as_ref(), &mut keep, file.try_clone().map_err(Output)?)
+            .copy_columns(self.index.as_ref(), new, &mut keep, file.try_clone().map_err(Output)?)
             .map_err(Output)?;
 
         status?;

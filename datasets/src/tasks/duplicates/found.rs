@@ -2,7 +2,6 @@
 
 use std::io;
 
-use tensor_kernels::Threshold;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::joiner::Joiner;
@@ -10,7 +9,7 @@ use super::score::score;
 use crate::memory::check_memory;
 use crate::tasks::metric::RowMetric;
 use crate::tasks::recall::RecallReport;
-use crate::tasks::report::DuplicatesReport;
+use crate::tasks::report::{Criterion, DuplicatesReport};
 use crate::tasks::rows::{Block, RowsView};
 
 /// Two of each set of equal rows are compared, so that the kernel also decides whether they are a pair: zero rows are
@@ -20,8 +19,11 @@ const COMPARED_COPIES: usize = 2;
 const SMALL_BLOCK: usize = if cfg!(test) { 4 } else { 256 };
 /// With about this many pairs for each row, listing them costs more than preparing the rows for two joins.
 const CROWDED_PAIRS_PER_ROW: usize = if cfg!(test) { 1 } else { 32 };
+/// The share of a block's work that goes to comparing its older rows with the others.
+const OLDER_SHARE: f64 = 0.5;
 
-/// For each row, the row that is kept in its place.
+/// For each row, the row that is kept in its place. A number beyond the last row stands for a row of an older table or
+/// for a test item, which are numbered on from there.
 #[derive(Debug, Clone)]
 pub struct Duplicates {
     /// A row that is kept has its own number. While a block is chained, this is a forest.
@@ -29,20 +31,22 @@ pub struct Duplicates {
     /// The score with the kept row; NaN where they were no pair.
     scores: Vec<f64>,
     pairs: u64,
+    /// While duplicates are found, so many first rows are never dropped.
+    pub(super) older_rows: usize,
     /// What the joiner reached, if it had a recall target. The [`report`](Self::report) shows it.
     pub(super) recall: Option<RecallReport>,
 }
 
 impl Duplicates {
     /// Starts with all rows kept.
-    pub(super) fn new(rows: usize) -> io::Result<Self> {
+    pub(in crate::tasks) fn new(rows: usize) -> io::Result<Self> {
         check_memory(12 * rows as u64)?;
-        Ok(Self { kept: Block::whole(rows, 0)?.first, scores: vec![f64::NAN; rows], pairs: 0, recall: None })
+        Ok(Self::of_groups(Block::whole(rows, 0)?.first, 0, None))
     }
 
     /// Groups that were found in another way, from so many `pairs`. `kept` has the lowest row of each row's group.
     pub(in crate::tasks) fn of_groups(kept: Vec<u32>, pairs: u64, recall: Option<RecallReport>) -> Self {
-        Self { scores: vec![f64::NAN; kept.len()], kept, pairs, recall }
+        Self { scores: vec![f64::NAN; kept.len()], kept, pairs, older_rows: 0, recall }
     }
 
     /// Finds the duplicates among the ascending rows of a block. A row is a duplicate of the first kept row that it is
@@ -52,16 +56,49 @@ impl Duplicates {
         joiner: &mut J,
         mut compared: Vec<u32>,
     ) -> Result<(), J::Error> {
+        let older = compared.partition_point(|&row| (row as usize) < self.older_rows);
+        if older > 0 {
+            let others = compared.split_off(older);
+            self.drop_for_older(joiner, compared, others.clone())?;
+            compared = self.kept_among(&others);
+        }
+
         let copies = joiner.set_copies_aside(&mut compared, COMPARED_COPIES)?;
         let mut open = compared.clone();
         if joiner.approximates(open.len()) {
             self.drop_crowds(joiner, &mut open)?;
         }
-        self.thin_out(joiner, &open, 1.0)?;
+        self.thin_out(joiner, &open, if older > 0 { 1.0 - OLDER_SHARE } else { 1.0 })?;
         self.follow_all(joiner, &compared, &copies)
     }
 
-    /// The same, but a row is a duplicate of the first row that any chain of pairs leads to. The pairs are
+    /// Drops each of the `others` for the first older row that it is paired with.
+    fn drop_for_older<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
+        mut older: Vec<u32>,
+        mut others: Vec<u32>,
+    ) -> Result<(), J::Error> {
+        joiner.set_copies_aside(&mut older, 1)?;
+        let copies = joiner.set_copies_aside(&mut others, 1)?;
+        joiner.pairs_among(OLDER_SHARE, &older, Some(&others), &mut |left, right, score| {
+            self.drop_later(left, right, score)
+        })?;
+        self.follow(&copies);
+        Ok(())
+    }
+
+    /// Turns a result by positions into one by the `numbers` at those. The older rows are left out.
+    pub(super) fn renumbered(self, numbers: &[u32], older_rows: usize) -> io::Result<Self> {
+        let mut found =
+            Self { recall: self.recall, pairs: self.pairs, ..Self::new(numbers.len() - older_rows)? };
+        for (position, kept) in self.removed().filter(|&(position, _)| position >= older_rows) {
+            found.assign(numbers[position] as usize, numbers[kept] as usize, self.scores[position]);
+        }
+        Ok(found)
+    }
+
+    /// As [`add_block`](Self::add_block), but a row is a duplicate of the first row that any chain of pairs leads to. The pairs are
     /// counted if their table is given as `counted`.
     pub(super) fn chain_block<J: Joiner>(
         &mut self,
@@ -104,11 +141,6 @@ impl Duplicates {
                 self.scores[row] = score(shingles, kept, row, metric);
             }
         }
-    }
-
-    /// The row that is kept in the place of this one, which may be itself.
-    pub(in crate::tasks) fn kept_for(&self, row: usize) -> usize {
-        self.kept[row] as usize
     }
 
     /// Keeps a row after all.
@@ -183,7 +215,7 @@ impl Duplicates {
     }
 
     /// Makes a row a duplicate of the row `kept`.
-    fn assign(&mut self, row: usize, kept: usize, score: f64) {
+    pub(in crate::tasks) fn assign(&mut self, row: usize, kept: usize, score: f64) {
         self.kept[row] = kept as u32;
         self.scores[row] = score;
     }
@@ -248,6 +280,18 @@ impl Duplicates {
         Ok(())
     }
 
+    /// The number of rows, kept or not.
+    #[must_use]
+    pub const fn rows(&self) -> usize {
+        self.kept.len()
+    }
+
+    /// The row that is kept in the place of a row, which may be the row itself.
+    #[must_use]
+    pub fn kept_for(&self, row: usize) -> usize {
+        self.kept[row] as usize
+    }
+
     /// Whether a row stays.
     #[must_use]
     pub fn is_kept(&self, row: usize) -> bool {
@@ -280,21 +324,18 @@ impl Duplicates {
         self.scores[row]
     }
 
-    /// An HTML page with the scores of the duplicates and examples of them. `label` describes a row.
+    /// Collects what a report shows. The `rows` give the scores at the ends of chains.
     #[must_use]
-    pub fn report(
-        &self,
-        title: &str,
-        rows: RowsView<'_>,
-        (metric, threshold): (impl Into<RowMetric>, Threshold),
-        label: &dyn Fn(usize) -> String,
-    ) -> String {
-        let metric: RowMetric = metric.into();
-        let mut report = DuplicatesReport::new(metric, threshold);
+    pub fn report(&self, criterion: Criterion, rows: Option<RowsView<'_>>) -> DuplicatesReport {
+        let mut report = DuplicatesReport::new(criterion, self.rows(), self.recall);
         for (row, kept) in self.removed() {
-            report.add(kept, row, self.score(row, rows, metric));
+            let score = match (criterion, rows) {
+                (Criterion::Near(metric, _), Some(rows)) => self.score(row, rows, metric),
+                _ => self.scores[row],
+            };
+            report.add(kept, row, score);
         }
-        report.to_page(title, rows.rows(), self.recall, label)
+        report
     }
 }
 

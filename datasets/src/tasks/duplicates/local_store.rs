@@ -36,6 +36,8 @@ pub struct Limits {
     pub memory: Option<u64>,
     /// For mapped rows that must be read in order: a folder with room for twice their bytes.
     pub spill: Option<PathBuf>,
+    /// A folder for a copy of the rows in another order, if that does not fit in memory.
+    pub scratch: Option<PathBuf>,
 }
 
 /// The memory without which the duplicates among so many dense rows cannot be found.

@@ -5,10 +5,14 @@
 //! copy of some rows, or batches of them from a store: the `local_store`, or one on Dask.
 //!
 //! For `texts`, a `conditional` joiner leaves out the pairs in which a row says something of its own.
+//!
+//! `arranged` puts older and preferred rows first for all of this. `equal` finds only equal rows, and needs no join.
 
+mod arranged;
 mod chained_crowds;
 mod conditional;
 mod crowds;
+mod equal;
 mod found;
 mod joiner;
 mod local_store;
@@ -20,6 +24,8 @@ mod texts;
 use tensor_kernels::internal::batched::{RowBuffer, Store, find_copies};
 use tensor_kernels::{Kernels, SearchRows};
 
+pub use self::arranged::{duplicates_by_precedence, text_duplicates_by_precedence};
+pub use self::equal::{equal_rows, equal_texts};
 pub use self::found::Duplicates;
 use self::joiner::{Access, BatchedRows, BlockJoiner, failure};
 use self::local_store::LocalStore;
@@ -51,13 +57,15 @@ pub struct DuplicateOptions {
     pub count_pairs: bool,
     /// Also finds the nearest kept row of each duplicate. It does not apply to chains.
     pub nearest: bool,
+    /// So many first rows are never dropped. It applies neither to chains nor to the nearest rows.
+    pub(super) older_rows: usize,
 }
 
 impl DuplicateOptions {
     /// A row is a duplicate of the first kept row that it is paired with.
     #[must_use]
     pub const fn new(pairs: PairOptions) -> Self {
-        Self { pairs, chains: false, count_pairs: true, nearest: false }
+        Self { pairs, chains: false, count_pairs: true, nearest: false, older_rows: 0 }
     }
 }
 
@@ -139,6 +147,7 @@ fn in_blocks<F: Frontend>(
 ) -> Result<FoundDuplicates, F::Error> {
     let all_kept = || Duplicates::new(tables.first.rows()).map_err(|error| frontend.too_large(error));
     let mut duplicates = all_kept()?;
+    duplicates.older_rows = options.older_rows;
     let mut nearest = options.nearest.then(all_kept).transpose()?;
 
     let has_recall_target = options.pairs.recall.is_some();

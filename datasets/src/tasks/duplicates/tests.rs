@@ -190,7 +190,7 @@ fn limits_change_no_verdict() {
         );
 
         for (memory, spills) in [(None, false), (Some(600_000), false), (Some(600_000), true)] {
-            let limits = Limits { memory, spill: spills.then(|| folder.path().to_owned()) };
+            let limits = Limits { memory, spill: spills.then(|| folder.path().to_owned()), scratch: None };
             let got = duplicates_within(&kernels(), &Silent, rows, None, &options, &limits).unwrap();
             assert!(verdicts(&got.duplicates) == verdicts(&expected.duplicates), "{options:?}, {limits:?}");
             assert!(got.nearest.as_ref().map(verdicts) == expected.nearest.as_ref().map(verdicts));
@@ -217,7 +217,14 @@ fn chains_are_the_same_without_counting_their_pairs() {
         let options = DuplicateOptions { count_pairs: false, ..counting };
         let tables = Tables { first: rows, second: None, blocks: None };
         let within = |memory| {
-            duplicates_within(&kernels(), &Silent, rows, None, &options, &Limits { memory, spill: None })
+            duplicates_within(
+                &kernels(),
+                &Silent,
+                rows,
+                None,
+                &options,
+                &Limits { memory, ..Limits::default() },
+            )
         };
         let copied = in_blocks(&kernels(), &Silent, tables, Access::Copied(rows), &options);
         for got in [copied, within(None), within(Some(350_000))].map(Result::unwrap) {
@@ -230,7 +237,7 @@ fn chains_are_the_same_without_counting_their_pairs() {
 #[test]
 fn a_scratch_folder_that_is_gone_is_named() {
     let values = near_copies(3_000);
-    let limits = Limits { memory: Some(600_000), spill: Some("no such folder".into()) };
+    let limits = Limits { memory: Some(600_000), spill: Some("no such folder".into()), scratch: None };
     let failed =
         duplicates_within(&kernels(), &Silent, dense(&values, 16), None, &by_cosine(Some(0.9)), &limits);
     assert!(failed.unwrap_err().to_string().starts_with("cannot create a scratch file in no such folder"));

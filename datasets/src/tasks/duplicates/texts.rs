@@ -6,19 +6,19 @@
 use std::cell::LazyCell;
 use std::io;
 
-use tensor_kernels::{Control, KernelError, Kernels, SparseBatch, SparseMetric};
+use tensor_kernels::{Kernels, SparseBatch, SparseMetric};
 
 use super::conditional::Conditional;
 use super::joiner::{Access, BlockJoiner};
 use super::score::reaches_threshold;
 use super::{DuplicateOptions, Duplicates, FoundDuplicates, NEAREST_SHARE};
 use crate::memory::check_memory;
-use crate::tasks::corpus::dropped_among;
+use crate::tasks::corpus::{ShingleCriteria, dropped_among};
 use crate::tasks::frontend::Frontend;
 use crate::tasks::metric::RowMetric;
 use crate::tasks::pairs::PairOptions;
 use crate::tasks::rows::{Block, RowsView, Tables};
-use crate::tasks::task::Task;
+use crate::tasks::task::{Task, control_of, failure};
 use crate::text::conditions::{Records, Wordings, weighted_terms};
 use crate::text::{LONG_TEXT_CHARS, ShingleOptions, TermOptions, TextTable, shingles_to_compare};
 
@@ -74,6 +74,7 @@ pub fn text_duplicates<F: Frontend>(
         duplicates: Duplicates::new(rows).map_err(failure)?,
         nearest: options.nearest.then(|| Duplicates::new(rows)).transpose().map_err(failure)?,
     };
+    job.duplicates.older_rows = options.older_rows;
 
     let shingles = job.shingles_to_join(blocks, kernels).map_err(failure)?;
     let tables = Tables { first: texts.terms, second: None, blocks: Some(blocks) };
@@ -218,14 +219,15 @@ impl Job<'_> {
         }
         let ComparedTexts { table, shingles, .. } = self.texts;
         let failure = |error| failure(task.frontend, error);
-        let found = dropped_among(table, rows, &shingles, self.by_shingles.threshold, &control_of(kernels));
+        let older_rows = rows.partition_point(|&row| (row as usize) < self.options.older_rows);
+        let criteria = ShingleCriteria { shingles, threshold: self.by_shingles.threshold };
+        let found = dropped_among(table, rows, older_rows, criteria, &control_of(kernels));
+
+        // The result numbers the older rows last.
+        let row_of = |number: usize| rows[(older_rows + number) % rows.len()] as usize;
         for dropped in found.map_err(failure)?.iter() {
             let dropped = dropped.map_err(failure)?;
-            self.duplicates.drop_later(
-                rows[dropped.kept] as usize,
-                rows[dropped.row] as usize,
-                dropped.score,
-            );
+            self.duplicates.drop_later(row_of(dropped.kept), row_of(dropped.row), dropped.score);
         }
         Ok(())
     }
@@ -244,16 +246,5 @@ impl Job<'_> {
         }
         stand_ins.sort_unstable();
         stand_ins
-    }
-}
-
-fn control_of(kernels: &Kernels) -> Control {
-    kernels.control().cloned().unwrap_or_default()
-}
-
-fn failure<F: Frontend>(frontend: &F, error: io::Error) -> F::Error {
-    match error.kind() {
-        io::ErrorKind::Interrupted => KernelError::Cancelled.into(),
-        _ => frontend.too_large(error),
     }
 }

@@ -40,6 +40,19 @@ pub fn facts(facts: &[(&str, String)]) -> String {
     format!("<section><dl>\n{}</dl></section>\n", facts.iter().map(fact).collect::<String>())
 }
 
+/// A table of texts, which are no HTML.
+#[must_use]
+pub fn table<const N: usize>(headings: [&str; N], lines: impl Iterator<Item = [String; N]>) -> String {
+    let head = headings.map(|heading| format!("<th>{}</th>", escape(heading))).concat();
+    let line = |cells: [String; N]| {
+        format!(
+            "<tr>{}</tr>\n",
+            cells.map(|cell| format!("<td dir=\"auto\">{}</td>", escape(&cell))).concat()
+        )
+    };
+    format!("<table><tr>{head}</tr>\n{}</table>", lines.map(line).collect::<String>())
+}
+
 /// A bar for a cell of a table, which fills this share of it.
 #[must_use]
 pub fn bar(share: f64) -> String {

@@ -5,12 +5,14 @@ mod shifted;
 #[cfg(test)]
 mod shifted_tests;
 mod sparse;
+mod stacked;
 mod unmatched;
 mod view;
 
 pub use blocks::{Block, Tables, blocks};
 pub(super) use blocks::{BlockRows, Selection, Subset};
 pub(super) use shifted::Offset;
+pub(super) use stacked::Stack;
 pub use unmatched::UnmatchedKeys;
 pub use view::{RowsView, select_sparse};
 pub(super) use view::{later_copies, without_copies};

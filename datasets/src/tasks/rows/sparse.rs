@@ -38,7 +38,7 @@ impl<'a> RowsView<'a> {
         SparseBatch::new(self.dim() as u32, indptr, indices, values).map(Cow::Owned)
     }
 
-    fn non_zero_entries(self, row: usize) -> impl Iterator<Item = (usize, f32)> {
+    pub(in crate::tasks) fn non_zero_entries(self, row: usize) -> impl Iterator<Item = (usize, f32)> {
         self.entries(row).filter(|(_, value)| *value != 0.0)
     }
 }

@@ -4,6 +4,7 @@ mod ascii;
 mod character;
 mod folding;
 mod items;
+pub(crate) mod letters;
 #[cfg(test)]
 pub(crate) mod reference;
 mod splitting;

@@ -82,7 +82,7 @@ fn a_shard_that_changes_between_the_passes_is_an_error() {
         write(&original, SystemTime::UNIX_EPOCH);
         let control = Control::new();
         let corpus = job.open();
-        let found = corpus.find_duplicates(&job.options, &control, &drop).unwrap();
+        let found = corpus.find_duplicates(&job.options, near_copies(), &control, &drop).unwrap();
 
         write(&changed, time);
         let folder = OutputFolder::create(&job.path("out"), &corpus).unwrap();
@@ -119,7 +119,8 @@ fn cancelling_the_comparison_or_the_writing_leaves_nothing() {
     let control = Control::new();
     let corpus = job.open();
     let folder = OutputFolder::create(&job.path("out"), &corpus).unwrap();
-    let found = corpus.find_duplicates(&job.options, &control.part(FINDING_SHARE), &drop).unwrap();
+    let found =
+        corpus.find_duplicates(&job.options, near_copies(), &control.part(FINDING_SHARE), &drop).unwrap();
     control.cancel();
     assert_matches!(found.write_shards(&folder, &control), Err(CorpusError::Cancelled));
     assert_eq!(control.fraction(), FINDING_SHARE);
@@ -133,7 +134,7 @@ fn a_full_disk_is_an_error_of_the_output() {
     let job = Job::new();
     job.add("a.jsonl", documents(0..100));
     let corpus = job.open();
-    let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
+    let found = corpus.find_duplicates(&job.options, near_copies(), &Control::new(), &drop).unwrap();
     for format in [FileFormat::JsonLines, FileFormat::Csv] {
         let file = File::options().write(true).open("/dev/full").unwrap();
         let out = OutputFile { file, format, is_new: false };

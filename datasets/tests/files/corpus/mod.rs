@@ -12,17 +12,27 @@ use std::path::{Path, PathBuf};
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{Compression, Dialect, TextOptions, Texts, load_texts};
 use tensor_datasets::tasks::corpus::{
-    Corpus, CorpusError, DedupeOptions, FINDING_SHARE, Labels, OutputFile, OutputFolder, Resources,
+    Corpus, CorpusError, DuplicateRule, FINDING_SHARE, Labels, OutputFile, OutputFolder, Resources,
+    ScanOptions, ShingleCriteria,
 };
 use tensor_datasets::{ShingleOptions, shingles};
 use tensor_kernels::{Control, Threads};
 
 const THRESHOLD: f64 = 0.75;
 
+fn criteria() -> ShingleCriteria {
+    let shingles = ShingleOptions::new(2.try_into().unwrap());
+    ShingleCriteria { shingles, threshold: THRESHOLD.to_string().parse().unwrap() }
+}
+
+fn near_copies() -> DuplicateRule<'static> {
+    DuplicateRule { near: Some(criteria()), ..DuplicateRule::default() }
+}
+
 /// A folder `in` with shards, and how they are deduplicated.
 struct Job {
     root: tempfile::TempDir,
-    options: DedupeOptions,
+    options: ScanOptions,
     dialect: Dialect,
     threads: usize,
     budget: u64,
@@ -30,8 +40,7 @@ struct Job {
 
 impl Job {
     fn new() -> Self {
-        let shingles = ShingleOptions::new(2.try_into().unwrap());
-        let mut options = DedupeOptions::new(shingles, THRESHOLD.to_string().parse().unwrap());
+        let mut options = ScanOptions::default();
         options.column = Some("text".to_owned());
         options.labels = Labels::IdsAndTexts;
         Self {
@@ -70,7 +79,8 @@ impl Job {
     fn run(&self, control: &Control) -> Result<Vec<String>, CorpusError> {
         let corpus = self.open_paths(&[self.path("in")])?;
         let folder = OutputFolder::create(&self.path("out"), &corpus)?;
-        let found = corpus.find_duplicates(&self.options, &control.part(FINDING_SHARE), &drop)?;
+        let found =
+            corpus.find_duplicates(&self.options, near_copies(), &control.part(FINDING_SHARE), &drop)?;
         let warnings = found.write_shards(&folder, control)?;
         folder.commit()?;
         Ok(warnings)
@@ -98,7 +108,7 @@ impl Job {
 
     /// Each dropped row, its kept row and their score.
     fn compare_all_pairs(&self, texts: &Texts) -> Vec<(usize, usize, f64)> {
-        let sets = shingles(&texts.texts, &self.options.shingles).unwrap();
+        let sets = shingles(&texts.texts, &criteria().shingles).unwrap();
         let mut kept: Vec<usize> = Vec::new();
         let mut dropped = Vec::new();
         for row in (0..sets.rows()).filter(|row| !texts.gaps.unmatchable.contains(row)) {
@@ -120,7 +130,7 @@ impl Job {
         let texts = self.load("in");
         let control = Control::new();
         let corpus = self.open();
-        let found = corpus.find_duplicates(&self.options, &control, &drop).unwrap();
+        let found = corpus.find_duplicates(&self.options, near_copies(), &control, &drop).unwrap();
 
         let summary = found.summary();
         assert_eq!(summary.rows, texts.texts.len());
@@ -128,7 +138,7 @@ impl Job {
         assert_eq!(Some(&summary.column), texts.column.as_ref());
         assert_eq!(summary.warnings, texts.warnings);
         assert_eq!(summary.gap_warnings, Vec::from_iter(texts.gaps.warnings()));
-        assert_eq!(summary.shingles, shingles(&texts.texts, &self.options.shingles).unwrap().nnz());
+        assert_eq!(summary.shingles, Some(shingles(&texts.texts, &criteria().shingles).unwrap().nnz()));
 
         let table = texts.table.as_ref().unwrap();
         for (format, is_new) in

@@ -89,7 +89,7 @@ fn one_compressed_file_of_several_shards_is_one_frame() {
     job.add("b.jsonl", documents(0..3));
     job.add("c.jsonl", documents(2..5));
     let corpus = job.open();
-    let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
+    let found = corpus.find_duplicates(&job.options, near_copies(), &Control::new(), &drop).unwrap();
     for path in ["kept.jsonl.gz", "kept.jsonl.zst"].map(|name| job.path(name)) {
         let file = File::create(&path).unwrap();
         found.write_compressed_lines(file, Compression::of_path(&path), &Control::new()).unwrap();

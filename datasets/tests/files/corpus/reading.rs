@@ -88,13 +88,13 @@ fn only_the_first_dropped_rows_get_labels_and_all_name_their_shards() {
     let mut job = Job::new();
     job.options.labels = Labels::Ids;
     job.options.id_column = Some("id".to_owned());
-    job.options.labeled_rows = 1;
+    job.options.labeled_rows = Some(1);
     job.add("a.jsonl", documents([5, 6]));
     job.add("b.jsonl", "");
     job.add("c/d.jsonl", documents([6, 6]));
 
     let corpus = job.open();
-    let found = corpus.find_duplicates(&job.options, &Control::new(), &drop).unwrap();
+    let found = corpus.find_duplicates(&job.options, near_copies(), &Control::new(), &drop).unwrap();
     let mut rows = Vec::new();
     for duplicate in found.dropped_rows(&Control::new()).unwrap().map(Result::unwrap) {
         rows.extend([duplicate.dropped, duplicate.kept]);

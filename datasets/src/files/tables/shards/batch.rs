@@ -8,7 +8,7 @@ use crate::files::cells::field::Field;
 use crate::files::cells::row_text;
 use crate::files::error::Fault;
 use crate::files::tables::text::{LONG_ROW_REMEDY, NOT_UTF_8, RowParser, as_utf8};
-use crate::files::{CellType, LoadError};
+use crate::files::{CellType, LoadError, Preference};
 use crate::memory::shortage;
 use crate::text::json_text;
 
@@ -51,12 +51,17 @@ pub(crate) struct TextRow {
     /// See [`Gaps::add_row`](crate::files::Gaps::add_row).
     pub(crate) is_unknown: bool,
     pub(crate) id: Option<String>,
+    /// If that column is read.
+    pub(crate) preference: Option<Preference>,
 }
 
 impl TextRow {
-    fn fill(&mut self, number: usize, fields: &mut [Field], columns: &TextColumns) {
-        let (fields, id) = fields.split_at_mut(columns.text_count);
+    fn fill(&mut self, number: usize, fields: &mut [Field], columns: &TextColumns) -> Result<(), Fault> {
+        let (fields, others) = fields.split_at_mut(columns.text_count);
+        let (preference, id) = others.split_at_mut(columns.has_preferences.into());
         self.number = number;
+        self.preference =
+            preference.first().map(|field| Preference::of_cell(field.text.as_deref(), number)).transpose()?;
         self.id = id.first_mut().map(|id| id.take_text(false));
         self.is_unknown = row_text::has_unknown(fields);
 
@@ -67,6 +72,7 @@ impl TextRow {
             self.types.push(field.spell());
             self.cells.push(field.take_text(false));
         }
+        Ok(())
     }
 
     /// The text that is compared.
@@ -123,7 +129,8 @@ impl Shard {
 
     /// Refuses the lines of a `.json` that are no whole rows. The reader of whole files accepts those.
     pub(crate) fn check_one_row_a_line(&self, batch: Batch) -> Result<(), LoadError> {
-        let columns = TextColumns { names: Vec::new(), text_count: 0, holds_arrays: false };
+        let columns =
+            TextColumns { names: Vec::new(), text_count: 0, has_preferences: false, holds_arrays: false };
         self.decode(batch, &columns, |_| self.is_presumed_lines, |_| Ok(()))
     }
 
@@ -155,7 +162,7 @@ impl Shard {
                 }
                 Content::Cells(cells) => &mut cells[at * names.len()..][..names.len()],
             };
-            row.fill(first_row + at, fields, columns);
+            row.fill(first_row + at, fields, columns).map_err(|fault| self.error(fault))?;
             take(&mut row)?;
         }
         Ok(())

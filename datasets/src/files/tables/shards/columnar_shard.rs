@@ -28,10 +28,11 @@ impl Shard {
     }
 
     /// Writes the rows of Parquet or Arrow for which `keep` is true in turn, with the shard's schema and metadata.
-    /// With the `index` of the first shard, its own becomes a column.
+    /// With the `index` of the first shard, its own becomes a column. The `new` columns follow.
     pub(crate) fn copy_columns(
         &self,
         index: Option<&RangeIndex>,
+        new: Vec<AddedColumn>,
         keep: &mut Keep<'_>,
         file: File,
     ) -> io::Result<()> {
@@ -41,6 +42,7 @@ impl Shard {
                 let names = self.part.with_nesting().names(true)?;
                 added.extend(AddedColumn::index(first, std::iter::once(self.part.range_index()), &names));
             }
+            added.extend(new);
 
             let sources = [&self.part.source];
             match self.part.encoding {

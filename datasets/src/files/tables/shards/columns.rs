@@ -11,9 +11,10 @@ use crate::files::{CellType, LoadError, TextOptions};
 /// The columns that are read from one shard.
 #[derive(Debug)]
 pub(crate) struct TextColumns {
-    /// Those of the text, and then that of the ids.
+    /// Those of the text, then that of the preferences, and then that of the ids.
     pub(super) names: Vec<String>,
     pub(super) text_count: usize,
+    pub(super) has_preferences: bool,
     /// Each line is an array, which is the only column.
     pub(super) holds_arrays: bool,
 }
@@ -22,7 +23,7 @@ impl TextColumns {
     fn choose(names: &[String], options: &TextOptions) -> Result<Self, Fault> {
         let (texts, id) = options.choose(names)?;
         let names = texts.iter().chain(&id).map(|&at| names[at].clone()).collect();
-        Ok(Self { names, text_count: texts.len(), holds_arrays: false })
+        Ok(Self { names, text_count: texts.len(), has_preferences: false, holds_arrays: false })
     }
 
     pub(crate) fn texts(&self) -> &[String] {
@@ -30,7 +31,18 @@ impl TextColumns {
     }
 
     pub(crate) fn id(&self) -> Option<&String> {
-        self.names.get(self.text_count)
+        self.names.get(self.compared_count())
+    }
+
+    /// Also reads the column of `--prefer`, by the name that the shard has for it.
+    pub(crate) fn add_preferences(&mut self, name: String) {
+        self.names.insert(self.text_count, name);
+        self.has_preferences = true;
+    }
+
+    /// The columns that are not spelled as ids.
+    const fn compared_count(&self) -> usize {
+        self.text_count + self.has_preferences as usize
     }
 
     fn are_spelled_as(&self, options: &TextOptions) -> bool {
@@ -73,6 +85,21 @@ impl Shard {
         Ok(!self.part.names(false).map_err(|fault| self.error(fault))?.is_empty())
     }
 
+    /// The name that the shard has for the column of `--prefer`.
+    pub(crate) fn preferred_column(&self, wanted: &str) -> Result<String, LoadError> {
+        let among = |all: bool| {
+            let names = self.part.with_inner_columns().names(all)?;
+            let known = Vec::from_iter(names.iter().map(String::as_str));
+            find(&known, wanted, "--prefer", "column").map(|at| names[at].clone())
+        };
+        among(false).or_else(|_| among(true)).map_err(|fault| self.error(fault))
+    }
+
+    /// The names of its columns, with the keys that only later lines have.
+    pub(crate) fn all_names(&self) -> Result<Vec<String>, LoadError> {
+        self.part.with_nesting().names(true).map_err(|fault| self.error(fault))
+    }
+
     /// The type of each column of texts in the first rows. Damage is reported when the shard is read.
     pub(crate) fn sample_types(&self, columns: &TextColumns) -> Vec<CellType> {
         const SAMPLE_ROWS: usize = 100;
@@ -98,7 +125,7 @@ impl Shard {
         let known: Vec<&str> = names.iter().map(String::as_str).collect();
         let wanted = columns.names.iter().map(|name| find(&known, name, "--text", "column"));
         let wanted: Vec<usize> = wanted.collect::<Result<_, _>>()?;
-        part.scan(&names, &wanted, Purpose::Texts(columns.text_count), &mut Vec::new(), visit)
+        part.scan(&names, &wanted, Purpose::Texts(columns.compared_count()), &mut Vec::new(), visit)
     }
 
     fn choose_from_sample(&self, options: &TextOptions) -> Result<Option<TextColumns>, Fault> {

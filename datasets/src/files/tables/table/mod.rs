@@ -8,6 +8,7 @@ mod collisions;
 mod copy;
 mod kept;
 mod keys;
+mod single_columns;
 mod whole;
 
 use std::path::{Path, PathBuf};

@@ -1,6 +1,7 @@
 //! The answer: a bit in memory for each row, and the kept row and score of each dropped row on disk.
 
 use std::io;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use bytemuck::{Pod, Zeroable};
@@ -10,7 +11,7 @@ use super::disk::{Outbox, Partitions, Record, Scratch};
 use super::error::SetError;
 use super::job::{Job, share};
 use super::sort::for_each_run;
-use crate::scratch::Segment;
+use crate::scratch::{ScratchFile, Segment};
 
 /// Dropped rows that are read back at once.
 const SEGMENT_ROWS: usize = 1 << 13;
@@ -32,7 +33,9 @@ impl Record for Match {
 
 /// The rows that have been dropped so far, in any order and by any thread.
 pub(super) struct DropLog {
+    /// By the positions of the rows.
     dropped: Bits,
+    /// By their numbers.
     matches: Partitions<Match>,
     outbox: Mutex<Outbox<Match>>,
 }
@@ -50,11 +53,13 @@ impl DropLog {
         !self.dropped.contains(row)
     }
 
-    pub(super) fn drop_rows(&self, matches: &[Match]) -> io::Result<()> {
+    pub(super) fn drop_rows(&self, job: &Job<'_>, matches: &[Match]) -> io::Result<()> {
+        let number = |position| job.precedence.number(position, job.own_rows() as usize);
         let mut outbox = self.outbox.lock().unwrap_or_else(PoisonError::into_inner);
         for &found in matches {
             self.dropped.insert(found.row);
-            self.matches.push(&mut outbox, found)?;
+            let numbered = Match { row: number(found.row), earlier: number(found.earlier), ..found };
+            self.matches.push(&mut outbox, numbered)?;
         }
         Ok(())
     }
@@ -64,8 +69,10 @@ impl DropLog {
         self.matches.flush(self.outbox.into_inner().unwrap_or_else(PoisonError::into_inner))?;
 
         let file = job.sets.new_scratch()?;
+        let dropped = Bits::new(job.own_rows());
         let mut written = job.workers(Vec::new);
         for_each_run(job, self.matches, share::RESULT, &mut written, &|segments, run| {
+            run.records.iter().for_each(|found| dropped.insert(found.row));
             for matches in run.records.chunks(SEGMENT_ROWS) {
                 segments.push(file.append_segment(matches[0].row, matches)?);
             }
@@ -75,22 +82,23 @@ impl DropLog {
         let mut segments = written.concat();
         segments.sort_unstable_by_key(|segment| segment.first_row);
         job.control.finish();
-        Ok(DroppedRows { rows: job.sets.rows as usize, dropped: self.dropped, file, segments })
+        Ok(DroppedRows { rows: job.own_rows() as usize, dropped, file, segments })
     }
 }
 
-/// A near-duplicate.
+/// A duplicate, or a document that contains a test item.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct DroppedRow {
     /// Its number in the whole corpus.
     pub row: usize,
-    /// The first kept row that it is a duplicate of.
+    /// The first kept row that it is a duplicate of. The rows of an older corpus, or the test items, are numbered on
+    /// from the last row.
     pub kept: usize,
-    /// The Jaccard index of the two.
+    /// The Jaccard index of the two, or the share of the item.
     pub score: f64,
 }
 
-/// Which rows of a corpus are near-duplicates, and of which.
+/// Which rows of a corpus are dropped, and for which.
 #[derive(Debug)]
 pub struct DroppedRows {
     rows: usize,
@@ -100,6 +108,31 @@ pub struct DroppedRows {
 }
 
 impl DroppedRows {
+    /// Stores the ascending dropped rows of a corpus in a `scratch` folder. All numbers must fit in 32 bits.
+    pub(in crate::tasks::corpus) fn of_ascending(
+        scratch: &Path,
+        rows: usize,
+        found: impl Iterator<Item = io::Result<DroppedRow>>,
+    ) -> io::Result<Self> {
+        let file = Scratch::File(ScratchFile::new(scratch)?);
+        let dropped = Bits::new(rows as u32);
+        let mut found = found.map(|found| {
+            found.map(|DroppedRow { row, kept, score }| Match {
+                row: row as u32,
+                earlier: kept as u32,
+                score,
+            })
+        });
+
+        let mut segments = Vec::new();
+        loop {
+            let matches = found.by_ref().take(SEGMENT_ROWS).collect::<io::Result<Vec<_>>>()?;
+            let Some(first) = matches.first() else { return Ok(Self { rows, dropped, file, segments }) };
+            segments.push(file.append_segment(first.row, &matches)?);
+            matches.iter().for_each(|found| dropped.insert(found.row));
+        }
+    }
+
     /// The number of all rows, kept or not.
     #[must_use]
     pub const fn rows(&self) -> usize {

@@ -11,10 +11,12 @@ use super::disk::StoredSets;
 use super::error::{BudgetWarning, SetError};
 use super::jaccard::Jaccard;
 use super::limits::Limits;
+use crate::tasks::precedence::Precedence;
 use crate::text::conditions::Passages;
 
 /// The share that each pass takes of the progress that the passes before it have left.
 pub(super) mod share {
+    pub const ARRANGING: f64 = 0.1;
     pub const COPIES: f64 = 0.02;
     pub const PREFIXES: f64 = 0.3;
     pub const LINKS: f64 = 0.3;
@@ -31,6 +33,8 @@ pub(super) struct Job<'a> {
     pub jaccard: Jaccard,
     pub passages: Passages,
     pub copies: Copies,
+    /// The sets are in its order.
+    pub precedence: Precedence<'a>,
     pub limits: Limits,
     pub control: &'a Control,
     pub warn: &'a (dyn Fn(BudgetWarning) + Sync),
@@ -51,6 +55,7 @@ impl<'a> Job<'a> {
         Self {
             copies: Copies::new(sets.rows),
             sets,
+            precedence: Precedence::default(),
             jaccard: Jaccard::new(threshold),
             passages: Passages::new(shingle_words),
             limits,
@@ -59,6 +64,16 @@ impl<'a> Job<'a> {
             #[cfg(test)]
             steps: AtomicUsize::new(0),
         }
+    }
+
+    /// Whether a row belongs to an older corpus, and so is never dropped.
+    pub(super) const fn is_older(&self, row: u32) -> bool {
+        (row as usize) < self.precedence.older_rows
+    }
+
+    /// The rows that are not older.
+    pub(super) const fn own_rows(&self) -> u32 {
+        self.sets.rows - self.precedence.older_rows as u32
     }
 
     #[cfg(test)]

@@ -14,6 +14,8 @@
 //! 6. [`counts`] finds out how common the shingles of those are.
 //! 7. [`ordered`] decides the rows in order, against an index of the kept rows. A full index starts another round.
 //!
+//! If some rows are preferred, the sets are first copied into that order. [`equal`] takes only the first pass.
+//!
 //! [`limits`] divides the budget, and says what lies outside it.
 
 mod bits;
@@ -22,6 +24,7 @@ mod copies;
 mod counts;
 mod disk;
 mod dropped;
+mod equal;
 mod error;
 mod frequencies;
 mod jaccard;
@@ -36,6 +39,7 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
+use std::io;
 use std::num::NonZeroUsize;
 
 use tensor_kernels::{Control, Threshold};
@@ -48,6 +52,7 @@ pub(crate) use self::error::SetError;
 pub(crate) use self::jaccard::Jaccard;
 use self::job::Job;
 use self::limits::Limits;
+use crate::tasks::precedence::Precedence;
 
 impl SetStore {
     /// How many of these threads the budget can occupy. The stacks of any others would count against a memory limit.
@@ -56,15 +61,38 @@ impl SetStore {
     }
 
     /// Decides which rows are dropped, on the current Rayon pool. The threshold must be above 0.
+    ///
+    /// The older rows of the `precedence` are the first in the store.
     pub(crate) fn find_duplicates(
         self,
         threshold: Threshold,
         shingle_words: NonZeroUsize,
+        precedence: Precedence<'_>,
         control: &Control,
         warn: &(dyn Fn(BudgetWarning) + Sync),
     ) -> Result<DroppedRows, SetError> {
         let limits = Limits::new(self.budget(), rayon::current_num_threads());
-        run_passes(&Job::new(self.finish()?, threshold, shingle_words, limits, control, warn))
+        let mut job =
+            Job { precedence, ..Job::new(self.finish()?, threshold, shingle_words, limits, control, warn) };
+        if let Some(order) = precedence.order.filter(|order| !order.is_sorted()) {
+            job.sets = disk::arranged(&job, order)?;
+        }
+        run_passes(&job)
+    }
+
+    /// For each row that [has its cells](SetBatch::push_cells) stored, the first that equals it. Runs on the current
+    /// Rayon pool.
+    pub(crate) fn first_equal_rows(self, control: &Control) -> Result<Vec<u32>, SetError> {
+        let limits = Limits::new(self.budget(), rayon::current_num_threads());
+        let threshold = "1".parse().map_err(io::Error::other)?;
+        equal::first_equal_rows(&Job::new(
+            self.finish()?,
+            threshold,
+            NonZeroUsize::MIN,
+            limits,
+            control,
+            &drop,
+        ))
     }
 }
 

@@ -26,6 +26,17 @@ impl SetLocation {
     pub const fn words(self) -> u32 {
         self.size + self.messages
     }
+
+    /// All words that the set takes in its batch.
+    pub(super) const fn stored_words(self) -> u32 {
+        self.words() + 2 * self.hashes
+    }
+
+    /// Its header in a batch in which it has this `start`.
+    pub(super) const fn header(self, start: u32) -> RowHeader {
+        let Self { size, hashes, messages, fingerprint, .. } = self;
+        RowHeader { start, columns: size, hashes, messages, fingerprint }
+    }
 }
 
 /// The buffers that a [`ShingleSet`](crate::text::shingles::ShingleSet) is read back into.
@@ -81,6 +92,11 @@ impl<'a> SetReader<'a> {
     pub fn read_columns(&mut self, location: SetLocation, columns: &mut Vec<u32>) -> io::Result<()> {
         columns.resize(location.size as usize, 0);
         self.read_bytes(location.offset, bytemuck::cast_slice_mut(columns))
+    }
+
+    /// Fills `words` with the [stored ones](SetLocation::stored_words).
+    pub(super) fn read_stored(&mut self, location: SetLocation, words: &mut [u32]) -> io::Result<()> {
+        self.read_bytes(location.offset, bytemuck::cast_slice_mut(words))
     }
 
     pub fn read_set(&mut self, location: SetLocation, set: &mut OwnedSet) -> io::Result<()> {

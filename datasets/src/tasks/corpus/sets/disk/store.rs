@@ -24,6 +24,10 @@ pub(crate) struct BatchPosition {
 /// The first 96 bits of [`ShingleSet::fingerprint`].
 pub type Fingerprint = [u32; 3];
 
+fn first_bits(fingerprint: u128) -> Fingerprint {
+    [0, 32, 64].map(|shift| (fingerprint >> shift) as u32)
+}
+
 /// Where a set starts among the words of its batch, and the lengths of the three lists that follow.
 #[derive(Debug, Clone, Copy, Pod, Zeroable)]
 #[repr(C)]
@@ -51,15 +55,37 @@ impl SetBatch {
             columns: set.columns.len() as u32,
             hashes: set.hashes.len() as u32,
             messages: set.messages.len() as u32,
-            fingerprint: [0, 32, 64].map(|shift| (fingerprint >> shift) as u32),
+            fingerprint: first_bits(fingerprint),
         });
         self.words.extend_from_slice(set.columns);
         self.words.extend_from_slice(bytemuck::cast_slice(set.hashes));
         self.words.extend_from_slice(set.messages);
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.headers.len()
+    /// Stores the bytes of some cells, each after its length, in the place of a set. Without cells that set is empty.
+    pub(crate) fn push_cells(&mut self, cells: &[String]) {
+        let start = self.words.len();
+        for cell in cells {
+            self.words.push(cell.len() as u32);
+            let first = self.words.len();
+            self.words.resize(first + cell.len().div_ceil(size_of::<u32>()), 0);
+            bytemuck::cast_slice_mut(&mut self.words[first..])[..cell.len()].copy_from_slice(cell.as_bytes());
+        }
+
+        let columns = &self.words[start..];
+        let fingerprint = ShingleSet { columns, hashes: &[], messages: &[] }.fingerprint();
+        self.headers.push(RowHeader {
+            start: start as u32,
+            columns: columns.len() as u32,
+            fingerprint: first_bits(fingerprint),
+            ..RowHeader::zeroed()
+        });
+    }
+
+    /// Makes all rows collide.
+    #[cfg(test)]
+    pub(crate) fn clear_fingerprints(&mut self) {
+        self.headers.iter_mut().for_each(|header| header.fingerprint = Fingerprint::default());
     }
 
     pub(crate) fn clear(&mut self) {
@@ -97,7 +123,7 @@ impl SetStore {
         Self::with_file(Scratch::Memory(RwLock::default()), budget)
     }
 
-    fn with_file(file: Scratch, budget: u64) -> Self {
+    pub(super) fn with_file(file: Scratch, budget: u64) -> Self {
         Self { file, budget, batches: Mutex::default(), columns: AtomicU64::new(0) }
     }
 
@@ -106,20 +132,29 @@ impl SetStore {
     }
 
     pub(crate) fn append(&self, position: BatchPosition, sets: &SetBatch) -> io::Result<()> {
-        if sets.words.len().max(sets.len()) > MAX_SIZE {
+        self.append_rows(position, &sets.headers, &sets.words)
+    }
+
+    pub(super) fn append_rows(
+        &self,
+        position: BatchPosition,
+        headers: &[RowHeader],
+        words: &[u32],
+    ) -> io::Result<()> {
+        if words.len().max(headers.len()) > MAX_SIZE {
             let message = format!("a batch of texts has more than {MAX_SIZE} rows or shingles");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
 
         let batch = StoredBatch {
             position,
-            rows: 0..sets.len() as u32,
-            headers_offset: self.file.append(&sets.headers)?,
-            words_offset: self.file.append(&sets.words)?,
+            rows: 0..headers.len() as u32,
+            headers_offset: self.file.append(headers)?,
+            words_offset: self.file.append(words)?,
         };
         self.batches.lock().unwrap_or_else(PoisonError::into_inner).push(batch);
 
-        let columns = sets.headers.iter().map(|header| u64::from(header.columns)).sum();
+        let columns = headers.iter().map(|header| u64::from(header.columns)).sum();
         self.columns.fetch_add(columns, Ordering::Relaxed);
         Ok(())
     }

@@ -85,12 +85,12 @@ fn drop_copies(job: &Job<'_>, stage: Stage<'_>, log: &DropLog) -> Result<(), Set
     let mut verifiers = job.workers(|| Verifier::new(job, stage, &long_rows));
     job.run(&mut verifiers, job.sets.batch_count(), |verifier, batch| {
         let mut matches = Vec::new();
-        for row in job.sets.rows_of(batch).filter(|&row| job.copies.contains(row)) {
+        for row in job.sets.rows_of(batch).filter(|&row| job.copies.contains(row) && !job.is_older(row)) {
             let (original, earlier) = job.copies.original_and_kept(row);
             let score = if original == earlier { Some(1.0) } else { verifier.score(original, earlier)? };
             matches.extend(score.map(|score| Match { row, earlier, score }));
         }
-        Ok(log.drop_rows(&matches)?)
+        Ok(log.drop_rows(job, &matches)?)
     })
 }
 
@@ -199,7 +199,7 @@ impl Pass<'_> {
 
 fn drop_rows(job: &Job<'_>, log: &DropLog, matches: &[Match]) -> io::Result<()> {
     matches.iter().for_each(|found| job.copies.replace(found.row, found.earlier));
-    log.drop_rows(matches)
+    log.drop_rows(job, matches)
 }
 
 /// The first match of each row among the `earlier` rows, ascending by row.

@@ -100,7 +100,7 @@ impl<'a> Prober<'a> {
         index: &Index,
         mut rows: Range<u32>,
     ) -> Result<Option<Match>, SetError> {
-        if !self.verifier.stage.examines(candidate.row) {
+        if self.job.is_older(candidate.row) || !self.verifier.stage.examines(candidate.row) {
             return Ok(None);
         }
         let jaccard = self.job.jaccard;
