@@ -5,7 +5,19 @@ use clap::{Command, CommandFactory};
 use super::Program;
 
 /// The commands on data files.
-const FILES: &[&str] = &["search", "pairs", "dedupe", "kmeans", "quantize", "merge", "convert", "index"];
+const FILES: &[&str] = &[
+    "search",
+    "pairs",
+    "dedupe",
+    "decontaminate",
+    "sample",
+    "outliers",
+    "kmeans",
+    "quantize",
+    "merge",
+    "convert",
+    "index",
+];
 
 /// Every command, under its heading.
 const GROUPS: [(&str, &[&str]); 6] = [

@@ -71,9 +71,9 @@ impl ResourceRequest<'_> {
 }
 
 /// The limits for rows that the caller has mapped, in a job without a budget or an output. Also returns a warning.
-pub fn limits_of_mapped(rows: RowsView<'_>, threads: Threads) -> (Limits, Option<String>) {
+pub fn limits_of_mapped(parts: &[RowsView<'_>], threads: Threads) -> (Limits, Option<String>) {
     let request = ResourceRequest { inputs: &[], out: None, budget: None, scratch: None, threads };
-    VectorPlan::new(&request).limits(rows, true, None)
+    VectorPlan::new(&request).limits(parts, true, None)
 }
 
 impl VectorPlan {
@@ -154,14 +154,15 @@ impl VectorPlan {
         reading
     }
 
-    /// The limits for the joins of rows that have been read, with `ids` beside them. Also returns a warning.
+    /// The limits for the joins of the `parts` that have been read, with `ids` beside them. Also returns a warning.
     pub fn limits(
         &self,
-        rows: RowsView<'_>,
+        parts: &[RowsView<'_>],
         is_mapped: bool,
         ids: Option<&[String]>,
     ) -> (Limits, Option<String>) {
-        let table = rows.dense().map_or(0, |rows| (rows.rows() * rows.row_bytes()) as u64);
+        let dense = parts.iter().filter_map(|part| part.dense());
+        let table = dense.map(|rows| (rows.rows() * rows.row_bytes()) as u64).sum();
         let id_bytes = ids.into_iter().flatten().map(|id| (2 * size_of::<String>() + id.len()) as u64).sum();
         self.limits_with(table, is_mapped, id_bytes, self.free())
     }
@@ -176,6 +177,7 @@ impl VectorPlan {
         let held = id_bytes + if is_mapped { 0 } else { table };
         let mut limits = Limits::default();
         limits.memory = self.budget.map(|budget| budget.saturating_sub(held));
+        limits.scratch = Some(self.scratch.clone());
         if !is_mapped || table < SMALL_TABLE_BYTES {
             return (limits, None);
         }

@@ -35,6 +35,34 @@ impl BlockArgs {
         Ok(blocks)
     }
 
+    /// Like [`for_pairs`](Self::for_pairs). The rows of a key that the `older` table lacks still form a block.
+    pub(super) fn for_duplicates(
+        &self,
+        config: &Config,
+        input: &Input,
+        older: Option<&Input>,
+    ) -> Result<Vec<Block>, Failure> {
+        let Some(older) = older.filter(|_| !self.block.is_empty()) else {
+            return self.for_pairs(config, input, older.map(|older| (older, &[][..])));
+        };
+        let mut own = read_cells(config, input, "--block", &self.block)?;
+        let mut others = read_cells(config, older, "--block", &self.block)?;
+        own.align_with(&mut others);
+
+        let all = [keys(input, 0, &own)?, keys(older, 1, &others)?].concat();
+        let mut blocks = blocks(&all, &[]).map_err(input.too_large())?;
+        for block in &mut blocks {
+            let own_rows = block.first.partition_point(|&row| (row as usize) < input.rows());
+            block.second = block.first.drain(own_rows..).map(|row| row - input.rows() as u32).collect();
+            block.remove(&input.text_gaps.unmatchable, &older.text_gaps.unmatchable);
+        }
+        blocks.retain(|block| !block.first.is_empty());
+        for table in [input, older] {
+            table.add_warnings(config, table.text_gaps.warnings());
+        }
+        Ok(blocks)
+    }
+
     /// The blocks of one file, or of two. The second comes with its own columns, if they differ.
     pub(super) fn of(
         &self,
@@ -78,9 +106,7 @@ impl BlockArgs {
 }
 
 fn read_cells(config: &Config, input: &Input, flag: &str, columns: &[String]) -> Result<Keys, Failure> {
-    let no_table =
-        || Failure::new(Exit::Usage, format!("{flag}: {} has no named columns", input.path.display()));
-    let cells = input.table.as_ref().ok_or_else(no_table)?.keys(flag, columns)?;
+    let cells = input.table_for(flag)?.keys(flag, columns)?;
 
     let unknown = cells.unknown_rows();
     let warning = |first| {

@@ -261,11 +261,28 @@ impl<'a> Comparison<'a> {
     }
 }
 
+/// For a task that has neither a score nor details to show.
+impl Frontend for Input {
+    type Error = Failure;
+
+    fn unsuitable_metric(&self, metric: RowMetric) -> Failure {
+        self.failure(format_args!("these rows cannot be compared by {metric}"))
+    }
+
+    fn too_large(&self, error: io::Error) -> Failure {
+        self.failure(error)
+    }
+
+    fn storage_failed(&self, error: io::Error) -> Failure {
+        scratch_failure(&error)
+    }
+}
+
 impl Frontend for Comparison<'_> {
     type Error = Failure;
 
     fn unsuitable_metric(&self, metric: RowMetric) -> Failure {
-        self.corpus.failure(format_args!("these rows cannot be compared by {metric}"))
+        self.corpus.unsuitable_metric(metric)
     }
 
     fn too_large(&self, error: io::Error) -> Failure {

@@ -61,21 +61,20 @@ pub(super) fn write_without(
     out: &Destination,
 ) -> Result<(), Failure> {
     let _progress = Progress::spinner(config, "writing");
-    write_under(&Control::new(), config, input, dropped, out)
+    write_under(&Control::new(), config, input, &staying_rows(input, dropped)?, out)
 }
 
-/// The same for a part of a job, which shows the progress of its `control` itself.
+/// The same for the rows of the file that stay, in a job which shows the progress of its `control` itself.
 pub(super) fn write_under(
     control: &Control,
     config: &Config,
     input: &Input,
-    dropped: impl Iterator<Item = usize>,
+    stays: &[bool],
     out: &Destination,
 ) -> Result<(), Failure> {
-    let stays = staying_rows(input, dropped)?;
     let warnings = match &input.table {
-        Some(table) => out.write_table(table, &stays, control)?,
-        None => write_arrays(config, input, &stays, out)?,
+        Some(table) => out.write_table(table, stays, control)?,
+        None => write_arrays(config, input, stays, out)?,
     };
     input.add_warnings(config, warnings);
     Ok(())

@@ -1,12 +1,13 @@
 //! An output file: checked before any work is done, and replaced atomically when the result is complete. Or stdout.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{Compression, Table, files_of};
-use tensor_datasets::tasks::corpus::{Corpus, CorpusError, Deduplication, OutputFile};
+use tensor_datasets::tasks::corpus::{Corpus, CorpusError, FilteredCorpus, OutputFile};
 use tensor_kernels::Control;
 
 use super::compressing::Compressing;
@@ -160,7 +161,7 @@ impl Destination {
     pub fn write_corpus(
         &self,
         corpus: &Corpus,
-        found: &Deduplication<'_>,
+        found: &FilteredCorpus<'_>,
         control: &Control,
     ) -> Result<Vec<String>, CorpusError> {
         let is_compressed = self.compression() != Compression::None;
@@ -240,6 +241,22 @@ pub(super) fn checked_target(flag: &str, path: &Path, inputs: &[&Path]) -> Resul
         return Err(refuse("this would overwrite or change an input; choose another path"));
     }
     Ok(target)
+}
+
+/// A file that is part of both inputs, under any name.
+pub fn shared_file(first: &[PathBuf], second: &[PathBuf]) -> Option<PathBuf> {
+    let files = |paths: &[PathBuf]| {
+        let parts = |path: &PathBuf| {
+            let listed = files_of(path).unwrap_or_default().paths;
+            if listed.is_empty() { vec![path.clone()] } else { listed }
+        };
+        Vec::from_iter(paths.iter().flat_map(parts))
+    };
+    let others: HashSet<_> = files(second).iter().filter_map(|file| identity(file)).collect();
+    if others.is_empty() {
+        return None;
+    }
+    files(first).into_iter().find(|file| identity(file).is_some_and(|own| others.contains(&own)))
 }
 
 fn wrong_format(flag: &str, path: &Path, formats: &[FileFormat]) -> Failure {

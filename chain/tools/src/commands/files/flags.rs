@@ -186,6 +186,18 @@ impl InputArgs {
     pub(super) const fn reads_sets(&self) -> bool {
         self.sets.is_some()
     }
+
+    /// Each flag that changes the rows before they are compared, with whether it was given.
+    pub(super) const fn transforming_flags(&self) -> [(&'static str, bool); 6] {
+        [
+            ("--terms", self.terms.is_some()),
+            ("--text-weights", !self.text_weights.is_empty()),
+            ("--stop-words", self.stop_words.is_some()),
+            ("--sets", self.sets.is_some()),
+            ("--fold-accents", self.fold_accents),
+            ("--standardize", self.vectors.standardize),
+        ]
+    }
 }
 
 /// The ways of reading rows that only `search`, `pairs` and `dedupe` have.
@@ -207,7 +219,7 @@ pub(super) struct SetArgs {
 }
 
 /// What differs in the second file of `search` and `pairs`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Options for a second file that differs")]
 #[expect(clippy::option_option, reason = "clap's type for a flag whose value is optional")]
 pub(super) struct SecondArgs {

@@ -27,6 +27,8 @@ const MAX_EXPANDED_VALUES: usize = 1 << 29;
 const LABEL_VALUES: usize = 6;
 /// The element type of texts that were read with `--shingles`.
 pub(super) const SHINGLES: &str = "hashed shingles";
+/// That of texts that are compared as they are.
+pub(super) const TEXTS: &str = "texts";
 
 /// A loaded file.
 pub struct Input {
@@ -96,13 +98,13 @@ impl Description {
 impl fmt::Display for Description {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { file, rows, dim, element_type, .. } = self;
-        // The range of a hash says nothing about the file.
-        let width = if element_type == SHINGLES {
-            "sets of".to_owned()
-        } else {
-            format!("x {}", grouped(*dim as u64))
+        let shape = match &**element_type {
+            TEXTS => counted(*rows as u64, "text"),
+            // The range of a hash says nothing about the file.
+            SHINGLES => format!("{} sets of {SHINGLES}", grouped(*rows as u64)),
+            _ => format!("{} x {} {element_type}", grouped(*rows as u64), grouped(*dim as u64)),
         };
-        write!(f, "{file}: {} {width} {element_type}", grouped(*rows as u64))?;
+        write!(f, "{file}: {shape}")?;
         if let Some(non_zeros) = self.non_zeros {
             write!(f, ", sparse with {}", counted(non_zeros as u64, "non-zero"))?;
         }
@@ -186,6 +188,7 @@ impl Input {
         };
 
         match is_long.iter().filter(|&&is_long| is_long).count() {
+            0 if element_type == TEXTS => description.non_zeros = None,
             0 => {}
             long if long < rows.rows() => description.long_texts = Some(long),
             _ => {
@@ -200,6 +203,12 @@ impl Input {
         let text_gaps = std::mem::take(&mut found.gaps);
         Self { texts: Some(found), is_long, table, text_gaps, ..Self::new(path, rows, ids, description) }
             .announce(config)
+    }
+
+    /// Texts that are compared as they are. Their rows are empty.
+    pub(super) fn from_plain_texts(config: &Config, path: &Path, found: Texts) -> Result<Self, Failure> {
+        let rows = SparseBatch::new(1, vec![0; found.texts.len() + 1], Vec::new(), Vec::new())?;
+        Ok(Self::from_texts(config, path, found, rows, TEXTS, Vec::new(), None))
     }
 
     /// Whether these are bytes that use their highest bit, which counts seldom do.
@@ -303,6 +312,13 @@ impl Input {
         self.rows() + self.gaps.len()
     }
 
+    /// The table, for a `flag` that names one of its columns.
+    pub(super) fn table_for(&self, flag: &str) -> Result<&Table, Failure> {
+        let no_table =
+            || Failure::new(Exit::Usage, format!("{flag}: {} has no named columns", self.path.display()));
+        self.table.as_ref().ok_or_else(no_table)
+    }
+
     /// Some rows with their ids, to be written; `None` if they are all.
     pub(super) fn subset(&self, rows: &[u32]) -> Result<Option<Self>, Failure> {
         let selected = self.view().select(rows, Threads::from_count(1)).map_err(self.too_large())?;
@@ -315,7 +331,11 @@ impl Input {
     /// A row as a report shows it: its number or id, and its text or its first values.
     pub(super) fn label(&self, row: usize) -> String {
         let content = self.texts().map_or_else(|| self.values_of(row), |texts| texts[row].clone());
-        report::label(self.number(row), self.ids().map(|ids| &*ids[row]), &content)
+        self.label_with(row, &content)
+    }
+
+    pub(super) fn label_with(&self, row: usize, content: &str) -> String {
+        report::label(self.number(row), self.ids().map(|ids| &*ids[row]), content)
     }
 
     /// Named columns in the file's units. The components of an embedding tell a reader nothing.

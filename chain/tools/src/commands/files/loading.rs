@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::{
-    BitLayout, Dialect, LoadError, Loaded, Narrowing, ReadOptions, TextOptions, Texts, files_of,
+    BitLayout, Dialect, Extent, LoadError, Loaded, Narrowing, ReadOptions, TextOptions, Texts, files_of,
     fits_in_memory, load_texts, load_with,
 };
 use tensor_datasets::tasks::RowMetric;
@@ -52,6 +52,8 @@ pub(super) struct Loading<'a> {
     /// Further parts of the first table.
     pub(super) more_paths: &'a [PathBuf],
     pub(super) second: Option<(&'a Path, &'a SecondArgs)>,
+    /// All paths of the second table, if it is that of `--against`.
+    pub(super) against: &'a [PathBuf],
     /// The columns of `--block`, which are not vector components.
     pub(super) block: &'a [String],
     /// The default of `--terms`.
@@ -61,13 +63,15 @@ pub(super) struct Loading<'a> {
     /// Whether a long column gets its [default weight](default_weights). For topics, a text should outweigh its title.
     pub(super) weighs_columns: bool,
     pub(super) shingles: Option<NonZeroUsize>,
-    /// Without `shingles`, whether the long texts of the one file are left to be compared by theirs. They get no terms.
+    /// Whether texts are compared as they are, and so get neither terms nor shingles.
+    pub(super) keeps_texts_plain: bool,
+    /// Without `shingles`, whether the long texts are left to be compared by theirs. They get no terms.
     pub(super) shingles_long_texts: bool,
     /// Whether lists and objects become valid JSON for a result at once. The texts can then no longer be compared.
     pub(super) escapes_texts: bool,
     pub(super) bits: Option<BitLayout>,
     pub(super) narrowing: Narrowing,
-    /// Where the vectors of the first file go, and the control of a bar that the caller shows.
+    /// Where the vectors go, and the control of a bar that the caller shows.
     pub(super) plan: Option<(&'a VectorPlan, Option<&'a Control>)>,
 }
 
@@ -78,11 +82,13 @@ impl<'a> Loading<'a> {
             first,
             more_paths: &[],
             second: None,
+            against: &[],
             block,
             terms: Terms::Trigrams,
             whole_numbers: true,
             weighs_columns: true,
             shingles: None,
+            keeps_texts_plain: false,
             shingles_long_texts: false,
             escapes_texts: true,
             bits: None,
@@ -113,12 +119,23 @@ impl<'a> Loading<'a> {
         options
     }
 
-    /// The name of the first table. For several paths it is, like a pattern, no file that a copy could read again.
     pub(super) fn name(&self) -> PathBuf {
-        match self.more_paths.len() {
-            0 => self.first.to_owned(),
-            more => format!("{} and {more} more", self.first.display()).into(),
-        }
+        name_of(self.first, self.more_paths.len())
+    }
+
+    fn second_name(&self, path: &Path) -> PathBuf {
+        name_of(path, self.against.len().saturating_sub(1))
+    }
+
+    /// That of the vectors of all tables, if it is known before they are read.
+    pub(super) fn extent(&self) -> Option<Extent> {
+        let own = Extent::of(self.first, &self.options())?;
+        let Some((path, args)) = self.second else { return Some(own) };
+        let mut options = self.options();
+        options.id_column = None;
+        options.column = args.query_column.clone().or(options.column);
+        options.dialect = second_dialect(options.dialect, (path, args), self.against);
+        Extent::of(path, &options).map(|other| own.beside(other))
     }
 
     /// The files that no output may replace.
@@ -140,7 +157,9 @@ impl<'a> Loading<'a> {
 
     /// `--encoding` applies to both files, so the remedy for one must not garble the other.
     fn with_own_encoding(&self, failure: Failure) -> Failure {
-        let Some((second, _)) = self.second.filter(|&(second, _)| second != self.first) else {
+        let Some((second, _)) =
+            self.second.filter(|&(second, _)| second != self.first && self.against.is_empty())
+        else {
             return failure;
         };
         let Some(message) = failure.message().filter(|message| message.contains(" --encoding")) else {
@@ -207,7 +226,7 @@ impl<'a> Loading<'a> {
             options.id_column = None;
         }
         options.scaling.clone_from(&first.scaling);
-        options.dialect = second_dialect(options.dialect, path, own);
+        options.dialect = second_dialect(options.dialect, (path, own), self.against);
         let has_own_columns = own.query_column.is_some() || !own.query_columns.is_empty();
         if has_own_columns {
             options.column.clone_from(&own.query_column);
@@ -217,26 +236,32 @@ impl<'a> Loading<'a> {
         if !inherits_ids {
             options.id_column.clone_from(&own.query_id_column);
         }
-        let read_second = |mut options: ReadOptions| match read(config, path, &options) {
+        let read_planned = |options: &mut ReadOptions| match self.plan {
+            Some((plan, _)) => {
+                let reading = plan.prepare_reading(options, Control::new());
+                load_with(path, options, &reading)
+            }
+            None => read(config, path, options),
+        };
+        let read_second = |mut options: ReadOptions| match read_planned(&mut options) {
             // Queries often have no ids. If something else was wrong, the second attempt fails too.
             Err(error) if inherits_ids && error.is_usage() => {
                 let column = options.id_column.take().unwrap_or_default();
-                let mut loaded = read(config, path, &options)?;
-                loaded.warnings.push(format!("no id column `{column}`; --query-id-column names another"));
+                let mut loaded = read_planned(&mut options)?;
+                loaded.warnings.extend(self.against.is_empty().then(|| no_ids_warning(&column)));
                 Ok::<Loaded, LoadError>(loaded)
             }
             loaded => loaded,
         };
+        let remedy = match self.against {
+            [] => "name the matching columns, in that order, with --query-columns",
+            _ => "give them the same names",
+        };
         let loaded = match has_own_columns {
             true => read_second(options)?,
-            false => read_same_columns(
-                (&first.path, &first.columns),
-                options,
-                (path, "name the matching columns, in that order, with --query-columns"),
-                read_second,
-            )?,
+            false => read_same_columns((&first.path, &first.columns), options, (path, remedy), read_second)?,
         };
-        let second = Input::from_vectors(config, path, loaded);
+        let second = Input::from_vectors(config, &self.second_name(path), loaded);
         if self.bits == Some(BitLayout::Packed) && first.dim() != second.dim() {
             let [own, other] = [&second, first].map(|input| counted(input.dim() as u64, "byte"));
             let first = first.path.display();
@@ -254,6 +279,7 @@ impl<'a> Loading<'a> {
         options.column = column;
         options.id_column = id_column;
         options.dialect = dialect;
+        options.keeps_spaces = self.keeps_texts_plain;
         options
     }
 
@@ -279,14 +305,22 @@ impl<'a> Loading<'a> {
             failure => failure,
         };
         let name = self.name();
+        let second_name = self.second.map(|(path, _)| self.second_name(path));
         let mut files = vec![(name.as_path(), load_texts(self.first, &options).map_err(named)?)];
-        if let Some((path, own)) = self.second {
-            let mut second = self.second_texts(path, own, options)?;
-            second.align_with(&mut files[0].1);
-            files.push((path, second));
+        if let Some((second, name)) = self.second.zip(second_name.as_deref()) {
+            files.push((name, second_texts(self.first, second, self.against, options)?));
+        }
+        if self.keeps_texts_plain {
+            drop(progress);
+            let input = |(path, found)| Input::from_plain_texts(config, path, found);
+            let mut inputs = files.into_iter().map(input).collect::<Result<Vec<_>, _>>()?;
+            return Ok((inputs.remove(0), inputs.pop()));
+        }
+        if let [(_, first), (_, second)] = &mut *files {
+            second.align_with(first);
         }
 
-        let is_long = self.long_rows(&files[0].1)?;
+        let is_long = files.iter().map(|(_, found)| self.long_rows(found)).collect::<Result<Vec<_>, _>>()?;
         let mut weights = None;
         let mut unweighted = None;
         let (rows, names, element_type) = if let Some(words) = self.shingles {
@@ -319,13 +353,13 @@ impl<'a> Loading<'a> {
         };
         drop(progress);
 
-        let input = |((path, mut found), rows): ((&Path, Texts), _)| {
+        let input = |(((path, mut found), rows), is_long): (((&Path, Texts), _), _)| {
             if self.escapes_texts {
                 found.escape_nested();
             }
-            Input::from_texts(config, path, found, rows, element_type, is_long.clone(), weights.clone())
+            Input::from_texts(config, path, found, rows, element_type, is_long, weights.clone())
         };
-        let mut inputs: Vec<Input> = files.into_iter().zip(rows).map(input).collect();
+        let mut inputs: Vec<Input> = files.into_iter().zip(rows).zip(is_long).map(input).collect();
         inputs[0].unweighted = unweighted;
         inputs[0].columns = names.into_iter().map(String::from).collect();
         Ok((inputs.remove(0), inputs.pop()))
@@ -375,13 +409,17 @@ impl<'a> Loading<'a> {
     fn weigh_terms(
         &self,
         files: &[(&Path, Texts)],
-        is_long: &[bool],
+        is_long: &[Vec<bool>],
         options: &TermOptions,
     ) -> Result<TextRows, Failure> {
-        if !is_long.is_empty() {
-            let texts = files[0].1.texts.iter().zip(is_long);
-            let short = Vec::from_iter(texts.map(|(text, &is_long)| if is_long { "" } else { &**text }));
-            return TextRows::with_options(&[&short], options).map_err(|error| self.failure(&error));
+        if is_long.iter().any(|is_long| !is_long.is_empty()) {
+            let mut short = Vec::new();
+            for ((_, found), is_long) in files.iter().zip(is_long) {
+                let text = |row: usize| if is_long.get(row) == Some(&true) { "" } else { &*found.texts[row] };
+                short.push(Vec::from_iter((0..found.texts.len()).map(text)));
+            }
+            let lists = Vec::from_iter(short.iter().map(Vec::as_slice));
+            return TextRows::with_options(&lists, options).map_err(|error| self.failure(&error));
         }
         if options.weights.len() == 1 && self.args.text_weights.is_empty() {
             let lists: Vec<&[String]> = files.iter().map(|(_, found)| &*found.texts).collect();
@@ -415,39 +453,53 @@ impl<'a> Loading<'a> {
     fn failure(&self, error: &io::Error) -> Failure {
         Failure::new(Exit::Failed, format!("{}: {error}", self.name().display()))
     }
+}
 
-    /// The `options` of the first file apply to the second, unless it has its own or is a list of lines.
-    pub(super) fn second_texts(
-        &self,
-        path: &Path,
-        own: &SecondArgs,
-        mut options: TextOptions,
-    ) -> Result<Texts, Failure> {
-        if extension(path) == "txt" && extension(self.first) != "txt" {
-            options.column = None;
-            options.id_column = None;
-            options.dialect.delimiter = None;
-        }
-        options.dialect = second_dialect(options.dialect, path, own);
-        options.column = own.query_text.clone().unwrap_or(options.column);
-        let inherited_ids = options.id_column.clone().filter(|_| own.query_id_column.is_none());
-        options.id_column = own.query_id_column.clone().or(options.id_column);
-        let found = match (load_texts(path, &options), inherited_ids) {
-            // Queries often have no ids. If something else was wrong, the second attempt fails too.
-            (Err(error), Some(column)) if error.is_usage() => {
-                options.id_column = None;
-                load_texts(path, &options).map(|mut found| {
-                    found.warnings.push(format!("no id column `{column}`; --query-id-column names another"));
-                    found
-                })
-            }
-            (found, _) => found,
-        };
-        found.map_err(|error| match error.is_usage() && own.query_text.is_none() {
-            true => Failure::new(Exit::Usage, format!("{error}; --query-text names this file's column")),
-            false => error.with_advice_to_skip().into(),
-        })
+/// The name of a table that has so many `more` paths. It is then, like a pattern, no file that a copy could read again.
+pub(super) fn name_of(first: &Path, more: usize) -> PathBuf {
+    match more {
+        0 => first.to_owned(),
+        _ => format!("{} and {more} more", first.display()).into(),
     }
+}
+
+/// The `options` of the `first` file apply to the second, unless it has its own or is a list of lines. `against` is as
+/// in [`Loading`].
+pub(super) fn second_texts(
+    first: &Path,
+    (path, own): (&Path, &SecondArgs),
+    against: &[PathBuf],
+    mut options: TextOptions,
+) -> Result<Texts, Failure> {
+    if extension(path) == "txt" && extension(first) != "txt" {
+        options.column = None;
+        options.id_column = None;
+        options.dialect.delimiter = None;
+    }
+    options.dialect = second_dialect(options.dialect, (path, own), against);
+    options.column = own.query_text.clone().unwrap_or(options.column);
+    let inherited_ids = options.id_column.clone().filter(|_| own.query_id_column.is_none());
+    options.id_column = own.query_id_column.clone().or(options.id_column);
+    let found = match (load_texts(path, &options), inherited_ids) {
+        // Queries often have no ids. If something else was wrong, the second attempt fails too.
+        (Err(error), Some(column)) if error.is_usage() => {
+            options.id_column = None;
+            load_texts(path, &options).map(|mut found| {
+                found.warnings.extend(against.is_empty().then(|| no_ids_warning(&column)));
+                found
+            })
+        }
+        (found, _) => found,
+    };
+    let flag = if against.is_empty() { "--query-text" } else { "--against-column" };
+    found.map_err(|error| match error.is_usage() && own.query_text.is_none() {
+        true => Failure::new(Exit::Usage, format!("{error}; {flag} names this file's column")),
+        false => error.with_advice_to_skip().into(),
+    })
+}
+
+fn no_ids_warning(column: &str) -> String {
+    format!("no id column `{column}`; --query-id-column names another")
 }
 
 /// The error of a scratch file.
@@ -525,7 +577,8 @@ fn first_names(names: &[String]) -> String {
     format!("{}{more}", names[..names.len().min(SHOWN)].join(","))
 }
 
-fn second_dialect(mut dialect: Dialect, path: &Path, own: &SecondArgs) -> Dialect {
+fn second_dialect(mut dialect: Dialect, (path, own): (&Path, &SecondArgs), against: &[PathBuf]) -> Dialect {
+    dialect.more_paths = against.iter().skip(1).cloned().collect();
     let inherited = dialect.sheet.filter(|_| extension(path).starts_with("xls"));
     dialect.sheet = own.query_sheet.clone().or(inherited);
     dialect.delimiter = own.query_delimiter.clone().or(dialect.delimiter);

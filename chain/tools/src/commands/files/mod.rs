@@ -1,5 +1,4 @@
-//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `merge`, `convert` and `index`. They
-//! use no chain.
+//! The commands on data files, which [`FileCommand`] lists. They use no chain.
 //!
 //! Each command checks its `flags`, opens its `destination`, loads its `input`, calls a task of `tensor_datasets`, and
 //! streams the rows into `results`. A `comparison` shows the progress of `search`, `pairs` and `dedupe`, which work on
@@ -11,26 +10,33 @@ mod compressing;
 mod convert;
 mod copy;
 mod declared_metric;
+mod decontaminate;
 mod dedupe;
 mod destination;
 pub mod flags;
 mod index;
 pub mod input;
+mod kept;
 mod kmeans;
+mod labels;
 mod loading;
 mod merge;
+mod outliers;
 mod pairs;
 mod quantize;
 mod recall;
 mod recall_hint;
+mod removal;
 pub mod results;
+mod sample;
 mod search;
+mod selection;
 mod shards;
 pub mod thresholds;
 
 use clap::Subcommand;
 
-pub use self::destination::Destination;
+pub use self::destination::{Destination, shared_file};
 use crate::config::Config;
 use crate::exit::Failure;
 
@@ -59,20 +65,43 @@ pub enum FileCommand {
   tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
   tensorchain pairs people.csv --text name,born,town --threshold 0.5 --groups
   tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7
-  tensorchain pairs shop.csv catalogue.csv --text name --threshold 0.3 --one-to-one --unmatched-left new.csv
-  tensorchain pairs train/ test.jsonl --text body --shingles 8 --metric dot --threshold 5 --unmatched-left clean/")]
+  tensorchain pairs shop.csv catalogue.csv --text name --threshold 0.3 --one-to-one --unmatched-left new.csv")]
     Pairs(pairs::PairsArgs),
-    /// Write a file without its near-duplicates.
+    /// Write a file without its equal rows or near-duplicates.
     ///
-    /// A row is dropped if it is within the threshold of an earlier row that is kept. The other rows keep their order
-    /// and all their columns. The dropped rows are listed with the columns row, kept and score.
+    /// A row is dropped if it equals an earlier or a preferred row that is kept, or is within the threshold of one. The
+    /// other rows keep their order and all their columns. The dropped rows are listed with the columns row, kept and
+    /// score.
     #[command(after_help = "Examples:
+  tensorchain dedupe new/ --text body --prefer quality --against old/ --out clean/
   tensorchain dedupe docs.parquet --threshold 0.95 --out unique.parquet --removed dropped.csv
   tensorchain dedupe articles.jsonl --text body --shingles 5 --threshold 0.8 --out unique.jsonl
   tensorchain dedupe shards/ --text body --shingles 5 --threshold 0.8 --out clean/ --memory 2GiB
   tensorchain dedupe companies.xlsx --text name --block country --fold-accents --threshold 0.8 \\
       --out clean.xlsx --report report.html")]
     Dedupe(dedupe::DedupeArgs),
+    /// Write a file without the documents that contain a test item.
+    ///
+    /// Case, punctuation and spacing are ignored. The dropped rows are listed with the columns row, item and score,
+    /// which is the share of the item that they contain.
+    #[command(after_help = "Examples:
+  tensorchain decontaminate train/ --text body --against test.jsonl --against-column question --out clean/
+  tensorchain decontaminate train.parquet --text body --against questions.txt --report leaks.html")]
+    Decontaminate(decontaminate::DecontaminateArgs),
+    /// Choose distinct rows that cover a file.
+    ///
+    /// Takes the most typical row of each of N clusters of k-means. The list has the columns row and cluster_size.
+    #[command(after_help = "Examples:
+  tensorchain sample docs.parquet -n 1000 --out sample.parquet --report sample.html
+  tensorchain sample tickets.csv --text subject -n 50 --list to-read.csv")]
+    Sample(sample::SampleArgs),
+    /// Score each row by the distance from its nearest neighbours.
+    ///
+    /// The list has the columns row, score and nearest, the strangest row first. Equal rows count as one.
+    #[command(after_help = "Examples:
+  tensorchain outliers docs.parquet --list scores.csv --report outliers.html
+  tensorchain outliers shards/ --recall 0.95 --drop 0.01 --out clean/")]
+    Outliers(outliers::OutliersArgs),
     /// Cluster the vectors in a file with k-means.
     ///
     /// The result has the columns row, cluster and distance. The same seed gives the same clusters on every machine.
@@ -107,6 +136,9 @@ pub fn run(command: FileCommand, config: &Config) -> Result<(), Failure> {
         FileCommand::Search(args) => search::run(config, &args),
         FileCommand::Pairs(args) => pairs::run(config, &args),
         FileCommand::Dedupe(args) => dedupe::run(config, &args),
+        FileCommand::Decontaminate(args) => decontaminate::run(config, &args),
+        FileCommand::Sample(args) => sample::run(config, &args),
+        FileCommand::Outliers(args) => outliers::run(config, &args),
         FileCommand::Kmeans(args) => kmeans::run(config, &args),
         FileCommand::Quantize(args) => quantize::run(config, &args),
         FileCommand::Merge(args) => merge::run(config, &args),

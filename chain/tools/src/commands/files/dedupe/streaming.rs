@@ -2,131 +2,81 @@
 
 use std::collections::BTreeSet;
 
-use tensor_datasets::tasks::corpus::{
-    Corpus, CorpusError, DedupeOptions, Deduplication, Duplicate, FINDING_SHARE, Labels, Row,
-};
-use tensor_kernels::Control;
+use tensor_datasets::tasks::corpus::{Corpus, DuplicateRule, FINDING_SHARE};
 
 use super::Job;
-use super::listing::{ListedRow, Listing};
-use super::outputs::{KeptRows, Outputs, allow_closed_pipe};
-use crate::commands::files::comparison::{self, MetricArg};
-use crate::commands::files::results::PREVIEW_ROWS;
+use crate::commands::files::comparison::{MetricArg, Summary};
+use crate::commands::files::removal::{Outputs, PlainComparison, StreamedResult};
 use crate::commands::files::shards::{self, Monitor};
-use crate::config::{Device, Format};
+use crate::config::Device;
 use crate::exit::Failure;
 
-/// The usual share of reading the examples of a report, in what follows the comparison.
-const REPORT_SHARE: f64 = 0.3;
-
-/// The options for streaming, or the reason why the flags do not allow it.
-pub(super) fn options(job: &Job<'_>) -> Result<DedupeOptions, &'static str> {
-    let Job { config, args, criteria, .. } = job;
-    let Some(mut options) = shards::options(&args.input, &args.sets, args.threshold) else {
-        return Err("only dense vectors, and --text with --shingles, can be streamed");
-    };
+/// Why the flags do not allow streaming.
+pub(super) fn obstacle(job: &Job<'_>) -> Option<&'static str> {
+    let Job { config, args, .. } = job;
+    let is_near = job.near.is_some();
     let obstacles = [
-        (criteria.metric != MetricArg::Jaccard, "only --metric jaccard can be streamed"),
+        (
+            !args.input.reads_words() || (is_near && args.sets.shingles.is_none()),
+            "only dense vectors, equal texts, and --text with --shingles can be streamed",
+        ),
+        (is_near && job.metric() != Some(MetricArg::Jaccard), "only --metric jaccard can be streamed"),
         (args.chains, "--chains cannot be streamed"),
         (args.removed_nearest, "--removed-nearest cannot be streamed"),
-        (criteria.recall.is_some(), "--recall cannot be streamed"),
+        (args.recall.recall.is_some(), "--recall cannot be streamed"),
         (!args.block.block.is_empty(), "--block cannot be streamed"),
-        (matches!(config.device, Device::Gpu(_)), "--device gpu cannot be streamed"),
+        (is_near && matches!(config.device, Device::Gpu(_)), "--device gpu cannot be streamed"),
     ];
-    if let Some(&(_, reason)) = obstacles.iter().find(|(applies, _)| *applies) {
-        return Err(reason);
-    }
-
-    options.labels = if args.removed_no_texts { Labels::Ids } else { Labels::IdsAndTexts };
-    let lists_all = args.removed.is_some() || (config.output == Format::Json && !args.prints_kept_rows());
-    if !lists_all {
-        options.labeled_rows = PREVIEW_ROWS;
-    }
-    Ok(options)
+    obstacles.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
 }
 
-/// Writes the kept rows and lists the others.
-pub(super) fn write(
+/// If the job has to run in memory after all, returns the reason and the outputs.
+pub(super) fn run(
     job: &Job<'_>,
     corpus: &Corpus,
-    found: &Deduplication<'_>,
     outputs: Outputs,
-    monitor: Monitor<'_>,
-) -> Result<(), Failure> {
-    let summary = found.summary();
-    let comparison = comparison::Summary::new(
-        (&job.kernels, &BTreeSet::from([job.kernels.kind()])),
-        (job.criteria.metric, job.criteria.threshold),
-        (summary.rows, summary.rows),
-        monitor.began,
-    );
-    let mut input = monitor.announce(summary, "prefix filter");
-    monitor.warn_of_empty_texts(summary);
+) -> Result<Option<(String, Outputs)>, Failure> {
+    let Job { config, args, removal, .. } = job;
+    let older = if args.against.is_empty() { None } else { Some(removal.open_older()?) };
+    let older = match older.transpose() {
+        Ok(older) => older,
+        Err(reason) => return Ok(Some((reason, outputs))),
+    };
+    outputs.kept.check_streamable(corpus)?;
 
-    outputs.check_dropped_rows(found.dropped().count())?;
-    let failure = |error| job.failure(error);
-    if let Some(report) = &outputs.report {
-        let title = format!("Duplicates in {}", monitor.path.display());
-        report.write_text(&found.report(&title, &monitor.control.part(REPORT_SHARE)).map_err(failure)?)?;
-    }
-    monitor.add_warnings(&allow_closed_pipe(write_kept(
-        job,
-        corpus,
-        found,
-        &outputs.kept,
-        &monitor.control,
-    ))?);
+    let mut options = removal.with_labels(shards::scan_options(&args.input));
+    options.prefer.clone_from(&args.prefer);
+    let rule = DuplicateRule {
+        near: args.threshold.and_then(|threshold| shards::criteria(&args.input, &args.sets, threshold)),
+        older: older.as_ref(),
+        older_column: args.against_column.as_deref(),
+    };
 
-    let duplicates = found.dropped_rows(&monitor.control).map_err(|error| job.failure(error))?;
-    input.warnings = monitor.finish();
-
-    let mut listing = Listing::new(job, outputs, summary.id_column.is_some())?;
-    for duplicate in duplicates {
-        let Duplicate { dropped, kept, score } = duplicate.map_err(|error| job.failure(error))?;
-        listing.push(&[listed(&dropped, None), listed(&kept, Some(score))])?;
-    }
-    listing.finish(input, comparison)
-}
-
-/// Returns the warnings.
-fn write_kept(
-    job: &Job<'_>,
-    corpus: &Corpus,
-    found: &Deduplication<'_>,
-    kept: &KeptRows,
-    control: &Control,
-) -> Result<Vec<String>, Failure> {
-    match kept {
-        KeptRows::Shards(shards) => {
-            found.write_shards(&shards.folder, control).map_err(|error| job.failure(error))
-        }
-        KeptRows::File(out) => {
-            let written = out.write_corpus(corpus, found, control);
-            written.map_err(|error| match error {
-                CorpusError::Output(error) => out.failure(error),
-                error => job.failure(error),
-            })
-        }
-    }
-}
-
-fn listed<'a>(row: &'a Row<'_>, score: Option<f64>) -> ListedRow<'a> {
-    ListedRow {
-        number: row.number,
-        score,
-        id: row.id.as_deref().unwrap_or_default(),
-        text: row.text.as_deref().unwrap_or_default(),
-        shard: row.shard.to_string_lossy(),
-        number_in_shard: row.number_in_shard,
-    }
-}
-
-/// Leaves some of the progress for writing the kept rows.
-pub(super) fn find_duplicates<'c>(
-    corpus: &'c Corpus,
-    options: &DedupeOptions,
-    monitor: &Monitor<'_>,
-) -> Result<Deduplication<'c>, CorpusError> {
+    let monitor = Monitor::new(config, "deduplicating", removal.name());
     let warn = |warning| monitor.add_warnings(&[format!("{warning} (--memory)")]);
-    corpus.find_duplicates(options, &monitor.control.part(FINDING_SHARE), &warn)
+    let found = match corpus.find_duplicates(&options, rule, &monitor.control.part(FINDING_SHARE), &warn) {
+        Ok(found) => found,
+        Err(error) => return Ok(Some((removal.reason_to_use_memory(error)?, outputs))),
+    };
+
+    let summary = found.summary();
+    let mut inputs =
+        vec![monitor.announce(summary, if job.near.is_some() { "prefix filter" } else { "hashing" })];
+    monitor.warn_of_empty_texts(summary);
+    inputs
+        .extend(found.older_summary().map(|older| monitor.announce_older(&removal.name_of_against(), older)));
+
+    let all_rows = inputs.iter().map(|input| input.rows).sum();
+    let began = monitor.began;
+    let result = StreamedResult { corpus, found: &found, inputs, title: "Duplicates in" };
+    let finished = match job.near {
+        Some((criteria, _)) => {
+            let kernels = (&job.kernels, &BTreeSet::from([job.kernels.kind()]));
+            let comparison =
+                Summary::new(kernels, (criteria.metric, criteria.threshold), (summary.rows, all_rows), began);
+            removal.finish_streamed(result, outputs, monitor, comparison)
+        }
+        None => removal.finish_streamed(result, outputs, monitor, PlainComparison::of_equal_rows(began)),
+    };
+    finished.map(|()| None)
 }

@@ -55,7 +55,8 @@ pub struct KMeansArgs {
     /// A file with one weight for each row.
     #[arg(long, value_name = "FILE")]
     pub(super) weights: Option<PathBuf>,
-    /// Write the whole result to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout.
+    /// Write the whole result to this .csv, .tsv, .xlsx, .parquet or .jsonl file, or with - to stdout. DIR/ writes each
+    /// shard of JSON Lines, Parquet or Arrow to a new folder, with the result as further columns.
     #[arg(long, value_name = "FILE")]
     pub(super) out: Option<PathBuf>,
     /// Write the centroids to this .npy, .npz, .csv, .tsv, .xlsx, .parquet or .jsonl file.
@@ -64,6 +65,9 @@ pub struct KMeansArgs {
     /// Write a page with the sizes of the clusters, a projection and typical rows to this .html file.
     #[arg(long, value_name = "FILE")]
     pub(super) report: Option<PathBuf>,
+    /// Name the clusters of vectors by the words in this column [default: in a report, the one with the most text].
+    #[arg(long, value_name = "COLUMN", conflicts_with = "words")]
+    pub(super) label: Option<String>,
     /// Add these columns of the input to the result, separated by commas, or `all`.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     pub(super) keep: Vec<String>,

@@ -3,6 +3,7 @@
 mod args;
 mod centroids;
 mod report;
+mod shards;
 mod training;
 
 use std::fmt;
@@ -10,16 +11,18 @@ use std::path::Path;
 
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_datasets::tasks::Clustering;
+use tensor_datasets::tasks::{self, Clustering};
 use tensor_datasets::{ENGLISH_STOP_WORDS, Terms};
 use tensor_kernels::{KMeans, KMeansRows};
 
 pub(super) use self::args::KMeansArgs;
 use self::args::{KMeansMetric, Method};
 use self::report::Clusters;
+use self::shards::ClusteredShards;
 use self::training::{Trained, Training};
 use super::destination::Destination;
 use super::input::Input;
+use super::labels::Labels;
 use super::loading::Loading;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
@@ -27,7 +30,10 @@ use crate::device;
 use crate::exit::Failure;
 use crate::format::{counted, significant};
 
-/// The last is for texts only.
+/// The characters of a text that count for the name of its cluster of vectors.
+const NAMING_CHARS: usize = 1_000;
+
+/// The last is for texts and `--label` only.
 const COLUMNS: [Column; 4] = [
     Column::new("row", ColumnType::Integer),
     Column::new("cluster", ColumnType::Integer),
@@ -88,9 +94,11 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let kernels = device::open(config)?;
     let inputs: Vec<&Path> =
         [Some(&*args.file), args.given(), args.weights.as_deref()].into_iter().flatten().collect();
+    let shards = ClusteredShards::open(config, args)?;
     let out = args
         .out
         .as_deref()
+        .filter(|_| shards.is_none())
         .map(|out| Destination::out(config, out, FileFormat::TABLES, &inputs))
         .transpose()?;
     let open = |path| Destination::open("--centroids", path, FileFormat::MATRICES, &inputs);
@@ -113,7 +121,8 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
         out.format().check_rows(input.rows()).map_err(|error| out.failure(error))?;
     }
 
-    let has_names = input.texts().is_some();
+    let labels = Labels::choose(&input, args.label.as_deref(), report.is_some())?;
+    let has_names = input.texts().is_some() || args.label.is_some();
     let columns = 3 + usize::from(has_names);
     let side = Side { column: 0, names: ["id", "text"], input: &input };
     let mut results = Results::new(config, out, &COLUMNS[..columns], &[side], &args.keep)?;
@@ -126,31 +135,37 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let KMeans { codebook, assignments, iterations: rounds, inertia, converged } = kmeans;
     let mut sizes = vec![0; codebook.len()];
     assignments.iter().for_each(|&cluster| sizes[cluster as usize] += 1);
-    let names =
-        if has_names { centroids::names(codebook.view(), &sizes, &input.columns) } else { Vec::new() };
+    let names = match input.texts() {
+        Some(_) => centroids::names(codebook.view(), &sizes, &input.columns),
+        None => names_by_labels(config, &input, &labels, (&assignments, &sizes))?,
+    };
     if args.input.stop_words.is_none() && !args.input.reads_sets() {
         suggest_stop_words(config, &input, &names);
     }
 
-    if let Some(out) = centroids {
+    if let Some(out) = &centroids {
         match &given_centroids {
-            Some(given) => centroids::write_given(&out, given, &input)?,
-            None => centroids::write(&out, codebook.view(), &input)?,
+            Some(given) => centroids::write_given(out, given, &input)?,
+            None => centroids::write(out, codebook.view(), &input)?,
         }
-        results.commit_last(out)?;
     }
-    if let Some(report) = report {
+    if let Some(report) = &report {
         let clusters = Clusters {
             input: &input,
+            labels: &labels,
             metric: codebook.metric(),
             assignments: &assignments,
             distances: &distances,
             sizes: &sizes,
             names: &names,
         };
-        report.write_text(&clusters.to_html())?;
-        results.commit_last(report)?;
+        report.write_text(&clusters.to_html()?)?;
     }
+    let names = if has_names { names } else { Vec::new() };
+    if let Some(shards) = shards {
+        shards.write(config, &input, (&assignments, &distances, &names), &mut results)?;
+    }
+    centroids.into_iter().chain(report).try_for_each(|file| results.commit_last(file))?;
     for (row, cluster) in assignments.iter().map(|&cluster| cluster as usize).enumerate() {
         let name = Cell::Text(names.get(cluster).map_or("", String::as_str));
         results.push(&[integer(row), integer(cluster), Cell::Float(distances[row]), name][..columns])?;
@@ -180,6 +195,23 @@ fn rows_of(input: &Input) -> Result<KMeansRows<'_>, Failure> {
         (None, Some(rows)) => Ok(rows.into()),
         (None, None) => Err(input.failure("k-means takes no rows of bits")),
     }
+}
+
+/// Empty unless a column labels the rows.
+fn names_by_labels(
+    config: &Config,
+    input: &Input,
+    labels: &Labels<'_>,
+    (assignments, sizes): (&[u32], &[u64]),
+) -> Result<Vec<String>, Failure> {
+    if !labels.has_column() {
+        return Ok(Vec::new());
+    }
+    let rows = tasks::rows_for_names(assignments, sizes);
+    let clusters = Vec::from_iter(rows.iter().map(|&row| assignments[row]));
+    let texts = labels.texts(&rows, NAMING_CHARS)?;
+    tasks::cluster_names(&texts, &clusters[..texts.len()], sizes.len(), config.threads)
+        .map_err(input.too_large())
 }
 
 fn suggest_stop_words(config: &Config, input: &Input, names: &[String]) {

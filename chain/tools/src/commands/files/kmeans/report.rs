@@ -8,6 +8,8 @@ use tensor_datasets::tasks::report::page::{bar, escape, facts, page, section};
 use tensor_kernels::Metric;
 
 use crate::commands::files::input::Input;
+use crate::commands::files::labels::Labels;
+use crate::exit::Failure;
 use crate::format::{grouped, significant};
 
 /// The largest clusters are listed, and the first of them numbered in the plot.
@@ -23,16 +25,17 @@ const MARGIN: f64 = 20.0;
 
 pub(super) struct Clusters<'a> {
     pub(super) input: &'a Input,
+    pub(super) labels: &'a Labels<'a>,
     pub(super) metric: Metric,
     pub(super) assignments: &'a [u32],
     pub(super) distances: &'a [f64],
     pub(super) sizes: &'a [u64],
-    /// Empty unless the rows are texts.
+    /// Empty unless the rows have texts.
     pub(super) names: &'a [String],
 }
 
 impl Clusters<'_> {
-    pub(super) fn to_html(&self) -> String {
+    pub(super) fn to_html(&self) -> Result<String, Failure> {
         let mut order: Vec<usize> = (0..self.sizes.len()).collect();
         order.sort_by_key(|&cluster| Reverse(self.sizes[cluster]));
         order.truncate(LISTED);
@@ -42,22 +45,22 @@ impl Clusters<'_> {
             ("Metric", self.metric.to_string()),
             ("Mean distance", significant(self.distances.iter().sum::<f64>() / self.distances.len() as f64)),
         ]);
-        let body = facts + &self.projection(&order) + &self.list(&order);
-        page(&format!("Clusters in {}", self.input.path.display()), &body)
+        let body = facts + &self.projection(&order) + &self.list(&order)?;
+        Ok(page(&format!("Clusters in {}", self.input.path.display()), &body))
     }
 
-    fn list(&self, order: &[usize]) -> String {
+    fn list(&self, order: &[usize]) -> Result<String, Failure> {
         let mut typical: Vec<Vec<usize>> = vec![Vec::new(); self.sizes.len()];
         for (row, &cluster) in self.assignments.iter().enumerate() {
             let rows = &mut typical[cluster as usize];
             rows.insert(rows.partition_point(|&other| self.distances[other] <= self.distances[row]), row);
             rows.truncate(TYPICAL_ROWS);
         }
+        let labels = self.labels.read(order.iter().flat_map(|&cluster| typical[cluster].iter().copied()))?;
         let line = |&cluster: &usize| {
             let (size, name) =
                 (self.sizes[cluster], escape(self.names.get(cluster).map_or("", String::as_str)));
-            let rows: Vec<String> =
-                typical[cluster].iter().map(|&row| escape(&self.input.label(row))).collect();
+            let rows: Vec<String> = typical[cluster].iter().map(|row| escape(&labels[row])).collect();
             format!(
                 "<tr><td dir=\"auto\"><span style=\"color: {}\">●</span> {cluster} {name}</td><td>{}</td>\
                  <td style=\"width: 15%\">{}</td><td dir=\"auto\" class=\"wide\">{}</td></tr>\n",
@@ -74,11 +77,8 @@ impl Clusters<'_> {
             "Largest first".into()
         };
         let note = format!("{shown}, each with the rows that are nearest to its centroid.");
-        section(
-            "Clusters",
-            &note,
-            &format!("<table>{head}\n{}</table>", order.iter().map(line).collect::<String>()),
-        )
+        let table = format!("<table>{head}\n{}</table>", order.iter().map(line).collect::<String>());
+        Ok(section("Clusters", &note, &table))
     }
 
     fn projection(&self, order: &[usize]) -> String {

@@ -50,6 +50,9 @@ pub struct PairsArgs {
     /// Write a page with a histogram of the scores and example pairs to this .html file.
     #[arg(long, value_name = "FILE")]
     pub(super) report: Option<PathBuf>,
+    /// Show vectors in the report by this column [default: the one with the most text].
+    #[arg(long, value_name = "COLUMN", requires = "report", conflicts_with = "words")]
+    pub(super) label: Option<String>,
     /// Add these columns of the input to the result, separated by commas, or `all`.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     pub(super) keep: Vec<String>,

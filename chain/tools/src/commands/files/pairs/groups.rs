@@ -6,15 +6,16 @@ use clap::ValueEnum;
 use serde::Serialize;
 use tensor_datasets::files::Texts;
 use tensor_datasets::files::write::{Column, ColumnType};
+use tensor_datasets::tasks::report::Criterion;
 use tensor_datasets::tasks::{self, Block, Duplicates, Linkage, LongTexts};
 use tensor_datasets::{DEFAULT_SHINGLE_WORDS, ShingleOptions, TextTable};
 use tensor_kernels::Control;
 
 use super::Job;
 use crate::commands::files::comparison::{Comparison, MetricArg, Summary};
-use crate::commands::files::dedupe::write_report;
 use crate::commands::files::destination::Destination;
 use crate::commands::files::input::Input;
+use crate::commands::files::labels::Labels;
 use crate::commands::files::results::{Results, Side, integer};
 use crate::exit::Failure;
 use crate::format::counted;
@@ -64,6 +65,7 @@ pub(super) fn run(
     if input.has_shingles() {
         criteria.metric = shingle_metric(job);
     }
+    let labels = Labels::choose(input, args.label.as_deref(), report.is_some())?;
     let side = Side { column: 0, names: ["id", "text"], input };
     let mut results = Results::new(config, out, &COLUMNS, &[side], &args.keep)?;
     let options = criteria.pair_options(args.threshold);
@@ -87,7 +89,9 @@ pub(super) fn run(
     let found = found.duplicates;
 
     if let Some(report) = report {
-        write_report(&report, input, &found, criteria.metric, args.threshold)?;
+        let examples =
+            found.report(Criterion::Near(criteria.metric.into(), args.threshold), Some(input.view()));
+        report.write_text(&labels.duplicates_page(&examples, None)?)?;
         results.commit_last(report)?;
     }
 

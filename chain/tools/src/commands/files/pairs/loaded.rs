@@ -2,6 +2,7 @@
 
 use tensor_datasets::files::write::Cell;
 use tensor_datasets::tasks::corpus::Corpus;
+use tensor_datasets::tasks::report::Histogram;
 use tensor_datasets::tasks::{self, Links, Tables};
 use tensor_kernels::{Control, ScoredPair};
 
@@ -10,13 +11,11 @@ use super::{COLUMNS, IDS, Job, TEXTS, groups};
 use crate::commands::files::comparison::Comparison;
 use crate::commands::files::copy;
 use crate::commands::files::input::Input;
+use crate::commands::files::labels::Labels;
 use crate::commands::files::results::{Results, Side, integer};
-use crate::commands::files::shards::ShardFolder;
+use crate::commands::files::shards::{NUMBERING_SHARE, ShardFolder};
 use crate::exit::Failure;
 use crate::progress::Progress;
-
-/// The usual share of counting the rows of the shards, in counting and writing them.
-const NUMBERING_SHARE: f64 = 0.3;
 
 /// The `corpus` is needed to write shards.
 pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<(), Failure> {
@@ -38,6 +37,7 @@ pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> R
         return groups::run(job, left, long_texts.as_ref(), &blocks, [out, report]);
     }
 
+    let left_labels = Labels::choose(left, args.label.as_deref(), report.is_some())?;
     let sides =
         [(0, left), (1, searched)].map(|(at, input)| Side { column: at, names: [IDS[at], TEXTS[at]], input });
     let mut results = Results::new(config, out, &COLUMNS, &sides, &args.keep)?;
@@ -78,8 +78,12 @@ pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> R
     }
     if let Some(report) = report {
         let described = Vec::from_iter(inputs.iter().map(|input| input.describe()));
+        let shown =
+            |side: usize| tally.histogram.iter().flat_map(Histogram::examples).map(move |pair| pair[side]);
+        let right_labels = Labels::of_second(searched, args.label.as_deref(), true)?;
+        let labels = [left_labels.read(shown(0))?, right_labels.read(shown(1))?];
         report.write_text(
-            &tally.page(job, &described, summary.recall, &|side, row| sides[side].input.label(row)),
+            &tally.page(job, &described, summary.recall, &|side, row| labels[side][&row].clone()),
         )?;
         results.commit_last(report)?;
     }

@@ -7,7 +7,7 @@ use tensor_datasets::files::write::{Cell, Column, ColumnType};
 use tensor_datasets::files::{Texts, fits_in_memory};
 use tensor_datasets::shingles;
 use tensor_datasets::tasks::corpus::{
-    Corpus, CorpusError, DedupeOptions, FINDING_SHARE, PairedRow, Pairing, SetScore,
+    Corpus, CorpusError, FINDING_SHARE, PairedRow, Pairing, ScanOptions, SetScore, ShingleCriteria,
 };
 use tensor_datasets::tasks::report::label;
 
@@ -17,6 +17,7 @@ use crate::commands::files::comparison::{LOW_THRESHOLD, MetricArg, Summary};
 use crate::commands::files::copy;
 use crate::commands::files::destination::Destination;
 use crate::commands::files::input::{Input, SHINGLES};
+use crate::commands::files::loading::second_texts;
 use crate::commands::files::results::{Results, integer};
 use crate::commands::files::shards::{self, Monitor, ShardFolder};
 use crate::config::Device;
@@ -31,7 +32,8 @@ const LOADED_BYTES_PER_BYTE: u64 = 8;
 /// How a job streams.
 pub(super) struct Plan<'a> {
     other: &'a Path,
-    options: DedupeOptions,
+    options: ScanOptions,
+    criteria: ShingleCriteria,
     score: SetScore,
 }
 
@@ -39,9 +41,9 @@ impl<'a> Plan<'a> {
     /// Fails with the reason why the job does not stream.
     pub(super) fn new(job: &Job<'a>) -> Result<Self, String> {
         let &Job { config, args, criteria, .. } = job;
-        let options = shards::options(&args.input, &args.sets, args.threshold);
-        let (other, options) =
-            args.other.as_deref().zip(options).ok_or("only two files with --shingles can be streamed")?;
+        let shingles = shards::criteria(&args.input, &args.sets, args.threshold);
+        let (other, shingles) =
+            args.other.as_deref().zip(shingles).ok_or("only two files with --shingles can be streamed")?;
         let score = match criteria.metric {
             MetricArg::Dot => SetScore::Shared,
             MetricArg::Jaccard => SetScore::Jaccard,
@@ -62,7 +64,7 @@ impl<'a> Plan<'a> {
             return Err(format!("{obstacle} cannot be streamed"));
         }
 
-        let plan = Self { other, options, score };
+        let plan = Self { other, options: shards::scan_options(&args.input), criteria: shingles, score };
         if args.flag_for_streaming().is_none() && !plan.suits(text_bytes_of(&args.file)) {
             return Err("--memory is not given".to_owned());
         }
@@ -88,12 +90,12 @@ impl<'a> Plan<'a> {
         }
         let loading = job.loading();
         let text_options = loading.text_options(self.options.column.clone());
-        let mut others = loading.second_texts(self.other, &job.args.differences, text_options)?;
+        let mut others = second_texts(loading.first, (self.other, &job.args.differences), &[], text_options)?;
 
         let monitor = Monitor::new(job.config, "joining", loading.name());
         let finding =
             monitor.control.part(if job.args.unmatched_left.is_some() { FINDING_SHARE } else { 1.0 });
-        match corpus.find_pairs(&mut others, &self.options, self.score, &finding) {
+        match corpus.find_pairs(&mut others, &self.options, self.criteria, self.score, &finding) {
             Ok(found) => self.write(job, &found, others, outputs, monitor).map(|()| None),
             Err(error) => Ok(Some((error, outputs))),
         }
@@ -149,7 +151,7 @@ impl<'a> Plan<'a> {
 
     /// Says what the second file holds, as for a join in memory.
     fn input_of(&self, job: &Job<'_>, mut others: Texts) -> Result<Input, Failure> {
-        let mut options = self.options.shingles;
+        let mut options = self.criteria.shingles;
         options.threads = job.config.threads;
         let rows = shingles(&others.texts, &options)
             .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", self.other.display())))?;
