@@ -9,7 +9,9 @@ mod batched;
 mod command;
 mod conflicts;
 mod corpus;
+mod curation;
 mod dbscan;
+mod duplicates;
 mod engine;
 mod error;
 mod fork_lock;
@@ -43,6 +45,8 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("DamagedCodesError", module.py().get_type::<error::DamagedCodesError>())?;
     given::register(module)?;
     kmeans::register(module)?;
+    curation::register(module)?;
+    duplicates::register(module)?;
     ledger::register(module)?;
     module.add_class::<arrow::ArrowTable>()?;
     module.add_class::<engine::Engine>()?;
@@ -52,6 +56,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<text_index::TextIndex>()?;
     module.add_function(wrap_pyfunction!(arrow::columns::choose_columns, module)?)?;
     module.add_function(wrap_pyfunction!(arrow::columns::is_id_name, module)?)?;
+    module.add_function(wrap_pyfunction!(arrow::export::export_table, module)?)?;
     module.add_function(wrap_pyfunction!(arrow::read_arrow, module)?)?;
     module.add_function(wrap_pyfunction!(batched::duplicates_in_store, module)?)?;
     module.add_function(wrap_pyfunction!(batched::run_batch, module)?)?;
@@ -69,7 +74,6 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(engine::parse_device, module)?)?;
     module.add_function(wrap_pyfunction!(join::join, module)?)?;
     module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
-    module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
     module.add_function(wrap_pyfunction!(matching::groups, module)?)?;
     module.add_function(wrap_pyfunction!(matching::why_metric_is_needed, module)?)?;
     module.add_function(wrap_pyfunction!(texts::error_cells, module)?)?;

@@ -1,4 +1,4 @@
-//! Matches between lists of texts, and the duplicates and groups among rows.
+//! Matches between lists of texts, the groups among rows, and the options that those share with duplicates.
 
 use std::num::NonZeroUsize;
 
@@ -7,11 +7,10 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::tasks::{
     self, Block, ComparedTexts, DuplicateOptions, FoundDuplicates, Linkage, Links, LongTexts, Outcome,
-    PairOptions, RowMetric, RowsView, SearchOptions, Tables, blocks,
+    PairOptions, Precedence, RowMetric, RowsView, SearchOptions, Tables, blocks,
 };
 use tensor_datasets::{ShingleOptions, TermOptions, TextTable};
 use tensor_kernels::{Kernels, ScoredPair, Threshold};
-use tensor_tools::resources::limits_of_mapped;
 
 use crate::engine::{Engine, control_of};
 use crate::error::{Error, Result};
@@ -21,16 +20,11 @@ use crate::recall::{PyReport, PyTarget};
 use crate::rows::{PyRows, Rows, Table};
 use crate::texts::{Array, PyTermOptions, text_work};
 
-/// Characters of a label in a report.
-const LABEL_CHARS: usize = 300;
 /// The usual share of hashing long texts in the time of grouping them.
 const SHINGLING_SHARE: f64 = 0.5;
 
 /// Left rows, right rows and scores.
 type Matched<'py> = (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>);
-/// The removed rows, the rows that are kept in their place, their scores, the page, the warnings and the recall.
-type Removed<'py> =
-    (Array<'py, i64>, Array<'py, i64>, Array<'py, f64>, String, Vec<String>, Option<PyReport>);
 
 /// The settings of [`matches`], from a dictionary.
 #[derive(FromPyObject)]
@@ -134,7 +128,7 @@ fn best_pairs(
     Ok((found, outcome))
 }
 
-/// The settings of [`duplicates`], from a dictionary.
+/// The settings of [`groups`] and of a search for duplicates, from a dictionary.
 #[derive(FromPyObject)]
 #[pyo3(from_item_all)]
 pub(crate) struct DedupeOptions {
@@ -145,14 +139,14 @@ pub(crate) struct DedupeOptions {
     /// Names the nearest kept row instead of the first.
     nearest: bool,
     /// The rows that must be in no pair, ascending.
-    unmatchable: Vec<usize>,
+    pub(crate) unmatchable: Vec<usize>,
     target: Option<PyTarget>,
     /// Whether the rows are left in a file.
-    is_mapped: bool,
+    pub(crate) is_mapped: bool,
 }
 
 impl DedupeOptions {
-    fn of_task(&self) -> Result<DuplicateOptions> {
+    pub(crate) fn of_task(&self) -> Result<DuplicateOptions> {
         let mut pairs = PairOptions::new(self.metric.parse().map_err(Error::value)?, self.threshold.parse()?);
         pairs.skip_empty_rows = true;
         pairs.recall = self.target.map(PyTarget::checked).transpose()?;
@@ -168,7 +162,7 @@ impl DedupeOptions {
 /// `_compared.ComparedTexts`.
 #[derive(FromPyObject)]
 pub(crate) struct PyTexts {
-    cells: Vec<PyBackedStr>,
+    pub(crate) cells: Vec<PyBackedStr>,
     width: usize,
     is_long: Vec<bool>,
     shingles: NonZeroUsize,
@@ -197,12 +191,12 @@ impl PyTexts {
         LongTexts::new(table, &self.is_long, &options, metric, &control).map_err(too_large)
     }
 
-    fn duplicates(
+    pub(crate) fn duplicates(
         &self,
         engine: &Engine,
         kernels: &Kernels,
         terms: RowsView<'_>,
-        blocks: &[Block],
+        (blocks, precedence): (&[Block], Precedence<'_>),
         options: &DuplicateOptions,
     ) -> Result<FoundDuplicates> {
         let cells = self.cells();
@@ -216,65 +210,8 @@ impl PyTexts {
             shingles: self.shingle_options(&term_options),
             shingle_metric: self.shingle_metric.parse().map_err(Error::value)?,
         };
-        tasks::text_duplicates(kernels, &PythonFrontend, texts, blocks, options)
+        tasks::text_duplicates_by_precedence(kernels, &PythonFrontend, &[texts], blocks, precedence, options)
     }
-}
-
-/// The duplicates among rows with equal `keys`. There is a report if there are `labels`, which may be empty. With
-/// `texts`, the rows are their terms.
-#[pyfunction]
-pub(crate) fn duplicates<'py>(
-    py: Python<'py>,
-    engine: &Engine,
-    rows: PyRows<'py>,
-    options: DedupeOptions,
-    keys: Option<Vec<PyBackedStr>>,
-    labels: Option<Vec<PyBackedStr>>,
-    texts: Option<PyTexts>,
-) -> Result<Removed<'py>> {
-    let rows = rows.borrow()?;
-    let task_options = options.of_task()?;
-    let PairOptions { metric, threshold, .. } = task_options.pairs;
-
-    let work =
-        rows.work_with(&rows).saturating_add(texts.as_ref().map_or(0, |texts| text_work(&texts.cells)));
-    let (removed, kept, scores, page, warnings, recall) = engine.run_any(py, work, |kernels| {
-        let table = rows.table()?;
-        let rows = table.view();
-        let blocks = matchable_blocks(rows.rows(), keys.as_deref(), &options.unmatchable)?;
-
-        let (limits, warning) =
-            if options.is_mapped { limits_of_mapped(rows, engine.threads()) } else { Default::default() };
-        let result = match &texts {
-            Some(texts) => texts.duplicates(engine, kernels, rows, &blocks, &task_options)?,
-            None => tasks::duplicates_within(
-                kernels,
-                &PythonFrontend,
-                rows,
-                Some(&blocks),
-                &task_options,
-                &limits,
-            )?,
-        };
-        let found = result.nearest.unwrap_or(result.duplicates);
-        let warnings = Vec::from_iter(warning);
-
-        let (removed, kept): (Vec<i64>, Vec<i64>) =
-            found.removed().map(|(row, kept)| (i64::from(row as u32), i64::from(kept as u32))).unzip();
-        let scores: Vec<f64> = found.removed().map(|(row, _)| found.score(row, rows, metric)).collect();
-        let report = |labels: &Vec<PyBackedStr>| {
-            let text = |row: usize| {
-                labels.get(row).map(|text| format!(": {text:.LABEL_CHARS$}")).unwrap_or_default()
-            };
-            found.report("Duplicates", rows, (metric, threshold), &|row| format!("row {row}{}", text(row)))
-        };
-        let page = labels.as_ref().map(report).unwrap_or_default();
-        Ok((
-            (removed, kept, scores, page, warnings, result.outcome.recall.map(PyReport::from)),
-            result.outcome.info,
-        ))
-    })?;
-    Ok((removed.into_pyarray(py), kept.into_pyarray(py), scores.into_pyarray(py), page, warnings, recall))
 }
 
 /// The lowest row of each row's group, and the recall. There are `texts` if some of them are long.
@@ -303,7 +240,7 @@ pub(crate) fn groups<'py>(
     let (labels, recall) = engine.run_any(py, work, |kernels| {
         let table = rows.table()?;
         let rows = table.view();
-        let blocks = matchable_blocks(rows.rows(), keys.as_deref(), &options.unmatchable)?;
+        let blocks = matchable_blocks([rows.rows(), 0], keys.as_deref(), &options.unmatchable)?;
 
         let found = if let Some(texts) = &texts {
             texts.long_texts(engine, kernels)?.groups(
@@ -336,10 +273,17 @@ pub(crate) fn why_metric_is_needed(columns: usize) -> Option<&'static str> {
     tasks::why_metric_is_needed(columns)
 }
 
-/// The rows with equal `keys`, or else all, without the `unmatchable` ones.
-fn matchable_blocks(rows: usize, keys: Option<&[PyBackedStr]>, unmatchable: &[usize]) -> Result<Vec<Block>> {
-    let whole = || Block::whole(rows, 0).map(|block| vec![block]);
+/// The rows with equal `keys`, or else all, without the `unmatchable` ones. Those count on through the older rows, which
+/// have no keys.
+pub(crate) fn matchable_blocks(
+    [rows, older_rows]: [usize; 2],
+    keys: Option<&[PyBackedStr]>,
+    unmatchable: &[usize],
+) -> Result<Vec<Block>> {
+    let whole = || Block::whole(rows, older_rows).map(|block| vec![block]);
     let mut blocks = keys.map_or_else(whole, |keys| blocks(keys, &[])).map_err(too_large)?;
-    blocks.iter_mut().for_each(|block| block.remove(unmatchable, &[]));
+    let (own, older) = unmatchable.split_at(unmatchable.partition_point(|&row| row < rows));
+    let older = Vec::from_iter(older.iter().map(|row| row - rows));
+    blocks.iter_mut().for_each(|block| block.remove(own, &older));
     Ok(blocks)
 }

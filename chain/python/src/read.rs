@@ -144,6 +144,7 @@ pub(crate) fn as_arguments(message: &str) -> String {
         "sheet",
         "delimiter",
         "part-order",
+        "prefer",
     ];
     let message = message
         .replace("--encoding windows-1252", "encoding='windows-1252'")

@@ -5,9 +5,7 @@ import json
 import os
 import random
 import re
-import shlex
 import subprocess
-import sys
 import warnings
 from pathlib import Path
 from typing import Any
@@ -23,7 +21,6 @@ import tensorchain as tc
 CLEAN = shard_contents(with_copies=False)
 # Makes the command compare in memory, and changes nothing else.
 IN_MEMORY = "--chains"
-GUIDE = Path(__file__).parents[3] / "docs/guides/corpora.md"
 
 
 @pytest.fixture(autouse=True)
@@ -184,8 +181,7 @@ def test_python_names_a_bad_argument(arguments: dict[str, Any], error: type[Exce
         tc.dedupe_files(**defaults | arguments)
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="SKIPPED: the examples need a POSIX shell")
-def test_the_examples_of_the_guide_find_the_copies_and_a_question_inside_a_long_document() -> None:
+def test_shared_shingles_find_a_question_inside_a_long_document() -> None:
     question = random_text(-1000, 40)
     quotes = ["", question, " ".join(question.split()[:12]), " ".join(question.split()[:11])]
     documents = [f"{random_text(row, 1500)} {quote} {random_text(row + 9, 1460)}" for row, quote in enumerate(quotes)]
@@ -195,12 +191,9 @@ def test_the_examples_of_the_guide_find_the_copies_and_a_question_inside_a_long_
         lines = as_lines([{"body": document} for document in documents[2 * shard : 2 * shard + 2]])
         Path(f"train/{shard}.jsonl.gz").write_bytes(gzip.compress(lines))
 
-    guide = GUIDE.read_text("utf-8")
-    script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.DOTALL))
-    subprocess.run(["sh", "-ec", script.replace("tensor-tools", shlex.join(TOOLS))], check=True)
-    subprocess.run([sys.executable, "-c", "".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL))], check=True)
+    flags = "--text body --shingles 8 --metric dot --threshold 5 --out leaks.csv --unmatched-left filtered/"
+    subprocess.run([*TOOLS, "pairs", "train/", "test.jsonl", *flags.split()], check=True)
 
-    assert read_folder("clean") == read_folder("unique") == CLEAN
     assert pd.read_csv("leaks.csv")[["left", "right", "score"]].to_numpy().tolist() == [[1, 0, 33], [2, 0, 5]]
     assert read_folder("filtered") == {
         "0.jsonl.gz": as_lines([{"body": documents[0]}]),

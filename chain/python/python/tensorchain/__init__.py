@@ -13,6 +13,8 @@ from . import _threadpoolctl
 from ._conflicts import Conflicts, conflict_matrix, conflicts
 from ._corpus import DeduplicatedFiles, dedupe_files
 from ._crdt import CrdtStore, Pattern
+from ._curation import Decontaminated, decontaminate, outliers, sample
+from ._dedupe import Deduplicated, dedupe
 from ._documents import Collection, Document, verify_document
 from ._engine import RunInfo, last_run, show_config
 from ._filter import IdFilter
@@ -22,12 +24,12 @@ from ._inputs import Int8Rows
 from ._int8 import dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
 from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
-from ._matching import Deduplicated, Matches, dedupe, match
+from ._matching import Matches, match
 from ._native import ConflictError, NoCollectionError, UnknownOutcomeError, __version__
 from ._pairs import distances, pairs
 from ._read import read
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation
-from ._search import ApproximateNeighbors, range_search, search, top_n
+from ._search import ApproximateNeighbors, NearestRows, RowsInRange, range_search, search, top_n
 from ._text_index import TextIndex
 from ._transaction import Receipt, Transaction
 
@@ -40,6 +42,7 @@ __all__ = [
     "ConflictError",
     "Conflicts",
     "CrdtStore",
+    "Decontaminated",
     "Deduplicated",
     "DeduplicatedFiles",
     "Document",
@@ -51,10 +54,12 @@ __all__ = [
     "Ledger",
     "Matches",
     "NearKey",
+    "NearestRows",
     "NoCollectionError",
     "Pattern",
     "Proven",
     "Receipt",
+    "RowsInRange",
     "Rule",
     "RuleCheck",
     "RunInfo",
@@ -68,6 +73,7 @@ __all__ = [
     "conflict_matrix",
     "conflicts",
     "connect",
+    "decontaminate",
     "dedupe",
     "dedupe_files",
     "dequantize_int8",
@@ -76,10 +82,12 @@ __all__ = [
     "kmeans",
     "last_run",
     "match",
+    "outliers",
     "pairs",
     "quantize_int8",
     "range_search",
     "read",
+    "sample",
     "search",
     "show_config",
     "top_n",

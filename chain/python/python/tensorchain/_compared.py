@@ -21,6 +21,7 @@ from ._texts import (
     Texts,
     as_texts,
     check_inferred_texts,
+    followed_by,
     holds_texts,
     term_options,
     text_rows,
@@ -59,6 +60,10 @@ class Compared(NamedTuple):
     wording: ComparedTexts | None = None
     unmatchable: list[int] | None = None
     """The rows of incomplete texts, if the rows of terms do not show them."""
+    older: Rows | None = None
+    """The vectors of an older table."""
+    older_texts: int = 0
+    """So many of the last `rows` are the texts of an older table."""
 
     def options(self, threshold: float, target: object) -> dict[str, Any]:
         """For the native module, without the options that say which rows are kept."""
@@ -68,7 +73,7 @@ class Compared(NamedTuple):
             "threshold": limit,
             "unmatchable": self._unmatchable(limit),
             "target": target,
-            "is_mapped": is_mapped(self.rows),
+            "is_mapped": is_mapped(self.rows) or (self.older is not None and is_mapped(self.older)),
         }
 
     def _unmatchable(self, limit: str) -> list[int]:
@@ -95,10 +100,14 @@ class Reading(NamedTuple):
     has_metric: bool = False
     """Whether the caller has named the metric."""
 
-    def compared(self, data: Column | Matrix, pool: _native.Engine, report: Report | None) -> Compared:
+    def compared(
+        self, data: Column | Matrix, pool: _native.Engine, report: Report | None, against: Column | Matrix = None
+    ) -> Compared:
         data = read_once("data", data)
         if self.terms is not None or self.shingles is not None or holds_texts(data):
-            return self._of_texts(data, pool, report)
+            own = self._table_of_texts(data)
+            table = own if against is None else followed_by(own, against, self.terms or "trigrams")
+            return self._of_texts(table, pool, report)._replace(older_texts=len(table.joined) - len(own.joined))
 
         if self.weights is not None:
             raise ValueError("weights: are for columns of texts, but data holds none")
@@ -107,25 +116,36 @@ class Reading(NamedTuple):
         if self.split_numbers:
             raise ValueError("split_numbers: got True, but data holds no texts")
         data = components("data", data)
-        if self.packed or self.metric == "hamming":
-            rows, _ = as_bits("data", data, self.metric, self.packed)
-        else:
-            rows = as_rows("data", data, narrow=True, wide=self.metric == "l2")
-            warn_if_packed("data", data, self.metric)
-            rows = rows.to_sparse() if self.metric == "jaccard" else rows
+        rows, width = self._vectors("data", data)
         named_columns = rows.dim if len(column_names(data)) == rows.dim else 0
-        return Compared(rows, self.metric, None, 0.0, named_columns)
+        if against is None:
+            return Compared(rows, self.metric, None, 0.0, named_columns)
 
-    def _of_texts(self, data: Column, pool: _native.Engine, report: Report | None) -> Compared:
+        older, older_width = self._vectors("against", components("against", against, column_names(data)))
+        if older_width != width:
+            raise ValueError(f"against: got {older_width} columns, expected {width}")
+        return Compared(rows, self.metric, None, 0.0, named_columns, older=older)
+
+    def _vectors(self, name: str, data: Matrix) -> tuple[Rows, int]:
+        """Also the number of columns that they had."""
+        if self.packed or self.metric == "hamming":
+            bits, given = as_bits(name, data, self.metric, self.packed)
+            return bits, given.shape[1]
+        rows = as_rows(name, data, narrow=True, wide=self.metric == "l2")
+        warn_if_packed(name, data, self.metric)
+        return rows.to_sparse() if self.metric == "jaccard" else rows, rows.dim
+
+    def _table_of_texts(self, data: Column) -> Texts:
         if self.packed:
             raise ValueError("packed: got True, which needs rows of uint8, not texts, terms or shingles")
         if self.metric == "hamming":
             raise ValueError("metric: got 'hamming', which compares rows of bits, not texts")
         if self.terms is None and self.shingles is None:
             check_inferred_texts("data", data)
+        return as_texts("data", data, "trigrams" if self.terms is None else self.terms)
 
+    def _of_texts(self, table: Texts, pool: _native.Engine, report: Report | None) -> Compared:
         terms = "trigrams" if self.terms is None else self.terms
-        table = as_texts("data", data, terms)
         if self.dedupes and terms != "sets":
             return self._with_wording(table, terms, self._long_rows(table), pool, report)
         if self.shingles is None and len(table.columns) == 1 and any(is_long := self._long_rows(table)):

@@ -17,11 +17,12 @@ from ._frames import read_each
 from ._inputs import Matrix, choice
 from ._progress import Progress, part, reporting
 from ._recall import recall_target
+from ._tables import Columns, Tabular
 from ._texts import as_keys
 
 
 @dataclasses.dataclass(frozen=True, eq=False)
-class Groups:
+class Groups(Tabular):
     """The group of each row."""
 
     labels: NDArray[np.int64]
@@ -36,6 +37,11 @@ class Groups:
     """Whether no pair can have been missed."""
     exact_reason: str | None = None
     """Why a call with `recall` was exact."""
+
+    @property
+    def table(self) -> Columns:
+        """All rows as the columns ``row`` and ``group``."""
+        return {"row": np.arange(len(self.labels), dtype=np.int64), "group": self.labels}
 
 
 def groups(

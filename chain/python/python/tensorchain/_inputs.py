@@ -136,6 +136,13 @@ def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
     return value
 
 
+def refuse_given(reason: str, **arguments: object) -> None:
+    """Refuses the first argument that is neither None nor False."""
+    for name, value in arguments.items():
+        if value is not None and value is not False:
+            raise ValueError(f"{name}: got {value!r}, which {reason}")
+
+
 def check_metric(metric: str, allowed: tuple[str, ...] = METRICS) -> str:
     """The metric by its own name."""
     if isinstance(metric, str) and metric in allowed:

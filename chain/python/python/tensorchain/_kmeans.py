@@ -13,6 +13,7 @@ from ._frames import column_names, components, read_each
 from ._inputs import Matrix, Rows, as_array, as_dense, as_rows, check_metric, choice, decimal_text, integer, unmasked
 from ._mapped import warn_of_random_access
 from ._progress import Progress, reporting
+from ._tables import Columns, Tabular
 from ._warn import warn
 
 METHODS = ("lloyd", "local")
@@ -21,9 +22,7 @@ MAX_SEED = 2**64 - 1
 NO_DIRECTIONS = "X: got only rows of zeros, expected rows with a direction for the metric 'cosine'"
 
 
-class KMeansResult(NamedTuple):
-    """The best run of `kmeans`."""
-
+class _KMeansFields(NamedTuple):
     centers: NDArray[np.floating[Any]]
     """One row for each cluster. Unless `init` gave them, there are fewer than k if fewer rows are distinct.
 
@@ -39,6 +38,17 @@ class KMeansResult(NamedTuple):
     iterations: int
     converged: bool
     """Usually false for the local method, which does not wait for that."""
+
+
+class KMeansResult(_KMeansFields, Tabular):
+    """The best run of `kmeans`. It unpacks into `centers`, `labels`, `inertia`, `iterations` and `converged`."""
+
+    __slots__ = ()
+
+    @property
+    def table(self) -> Columns:
+        """All rows as the columns ``row`` and ``cluster``."""
+        return {"row": np.arange(len(self.labels), dtype=np.int64), "cluster": self.labels}
 
 
 def kmeans(

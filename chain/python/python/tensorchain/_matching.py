@@ -1,9 +1,7 @@
-"""Matching records: similar texts, and the duplicates among texts or vectors."""
+"""Matching records: the pairs of similar texts."""
 
 from __future__ import annotations
 
-import os
-import pathlib
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import NamedTuple
@@ -12,23 +10,19 @@ import numpy as np
 from numpy.typing import NDArray
 
 from . import _native
-from ._bits import check_any_metric
 from ._cells import Column
-from ._compared import Reading, default_metric, share_of_texts
+from ._compared import default_metric, share_of_texts
 from ._engine import engine, reporting_to
 from ._frames import column_names, read_each
-from ._inputs import Matrix, integer, threshold_text
+from ._inputs import integer, threshold_text
 from ._progress import Progress, part, reporting
-from ._recall import attach_report, recall_target
+from ._tables import Columns, Tabular, text_column
 from ._texts import aligned, as_keys, as_texts, in_order_of, text_rows
-from ._warn import warn
 
 _LEAST_THRESHOLD = Decimal("0.0001")
 
 
-class Matches(NamedTuple):
-    """Pairs of texts, one for each element. ``pandas.DataFrame(matches._asdict())`` makes a table of them."""
-
+class _MatchFields(NamedTuple):
     left: NDArray[np.int64]
     right: NDArray[np.int64]
     score: NDArray[np.float64]
@@ -36,26 +30,16 @@ class Matches(NamedTuple):
     right_text: list[str]
 
 
-class _DeduplicatedFields(NamedTuple):
-    keep: NDArray[np.bool_]
-    """For each row, whether it stays."""
-    removed: NDArray[np.int64]
-    """The other rows, ascending."""
-    kept: NDArray[np.int64]
-    """For each removed row, the row that stays in its place."""
-    score: NDArray[np.float64]
-    """For each removed row, its score with that row."""
+class Matches(_MatchFields, Tabular):
+    """Pairs of texts, one for each element of `left`, `right`, `score`, `left_text` and `right_text`."""
 
+    __slots__ = ()
 
-class Deduplicated(_DeduplicatedFields):
-    """Which rows stay, and why the others do not. It unpacks into `keep`, `removed`, `kept` and `score`."""
-
-    recall: float = 1.0
-    """The estimated recall of the pairs, as in `pairs`. With blocks, the lowest of any block."""
-    exact: bool = True
-    """Whether no pair can have been missed."""
-    exact_reason: str | None = None
-    """Why a call with `recall` was exact."""
+    @property
+    def table(self) -> Columns:
+        """These five as columns."""
+        texts = {"left_text": text_column(self.left_text), "right_text": text_column(self.right_text)}
+        return {"left": self.left, "right": self.right, "score": self.score} | texts
 
 
 def match(
@@ -145,103 +129,6 @@ def match(
         return Matches(
             lefts, rights, scores, [own_texts[at] for at in lefts.tolist()], [other_texts[at] for at in rights.tolist()]
         )
-
-
-def dedupe(
-    data: Column | Matrix,
-    threshold: float,
-    *,
-    metric: str | None = None,
-    packed: bool = False,
-    chains: bool = False,
-    nearest: bool = False,
-    weights: Sequence[float] | None = None,
-    terms: str | None = None,
-    shingles: int | None = None,
-    fold_accents: bool = False,
-    split_numbers: bool = False,
-    block: Column = None,
-    labels: Column = None,
-    report: str | os.PathLike[str] | None = None,
-    recall: float | None = None,
-    seed: int = 0,
-    threads: int | None = None,
-    device: str = "auto",
-    progress: Progress = False,
-) -> Deduplicated:
-    """Drops each row that is within `threshold` of an earlier row that is kept.
-
-    Texts are compared by their trigrams, but chats and texts of over 300 characters by their shingles of five words,
-    unless `terms`, `weights` or `shingles` is given. A text stays if it says something of its own: another message, a
-    passage beside a shared template, or in a short text another word, number or symbol.
-
-    Args:
-        data: Texts as for `match`, or rows as for `search`. For paths, see `dedupe_files`.
-        threshold: The least score of duplicates, or their largest distance.
-        metric: As for `search`. By default ``cosine``, or ``jaccard`` for sets and shingles. A table of fewer than 64
-            numeric columns has no default.
-        packed: As for `search`.
-        chains: Keeps one row of each chain of neighbours, however far apart its ends are.
-        nearest: Makes `kept` and `score` those of the nearest row that stays, instead of the first within `threshold`.
-        terms: As for `match`, and so are `weights`, `shingles`, `fold_accents`, `split_numbers` and `block`.
-        labels: What the report shows of each row. By default its text.
-        report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
-        recall: As for `pairs`, and so is `seed`. Some duplicates may then stay, but no row is dropped without a true
-            partner.
-        progress: As for `search`.
-
-    >>> import tensorchain as tc
-    >>> found = tc.dedupe(["Müller AG", "Globex", "MULLER AG"], 0.8, fold_accents=True)
-    >>> found.keep.tolist(), found.removed.tolist(), found.kept.tolist()
-    ([True, True, False], [2], [0])
-    """
-    has_metric = metric is not None
-    metric = check_any_metric(default_metric(terms, shingles) if metric is None else metric, packed)
-    target = recall_target(recall, seed)
-    pool = engine(threads, device)
-    if nearest and chains:
-        raise ValueError("nearest: cannot be combined with chains")
-    if report is not None:
-        _native.check_report(os.fspath(report))
-
-    with reporting(progress, "dedupe") as advance:
-        data, block, labels = read_each(data=data, block=block, labels=labels)
-        reading = Reading(metric, packed, weights, terms, shingles, fold_accents, split_numbers)
-        reading = reading._replace(dedupes=True, has_metric=has_metric)
-        compared = reading.compared(data, pool, advance)
-        rows, texts = compared.rows, compared.texts
-        if not has_metric:
-            check_default_metric("data", compared.named_columns)
-        options = compared.options(threshold, target) | {"chains": bool(chains), "nearest": bool(nearest)}
-        if texts is not None and metric in ("cosine", "jaccard", "dot") and threshold <= 0:
-            raise ValueError(f"threshold: got {options['threshold']}, which any two texts reach; expected more than 0")
-        keys = None if block is None else as_keys(block, None, [rows])[0]
-        if labels is not None:
-            texts = as_texts("labels", labels, "words").joined
-            if len(texts) != rows.rows:
-                raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
-        shown = None if report is None else texts or []
-
-        pool = reporting_to(pool, part(advance, compared.share, 1.0))
-        removed, kept, scores, page, notes, reached = _native.duplicates(
-            pool, rows, options, keys, shown, compared.wording
-        )
-        for note in notes:
-            warn(f"data: {note}")
-        if report is not None:
-            pathlib.Path(report).write_text(page, encoding="utf-8")
-
-    keep = np.ones(rows.rows, bool)
-    keep[removed] = False
-    result = Deduplicated(keep, removed, kept, scores)
-    attach_report(result, reached)
-    return result
-
-
-def check_default_metric(name: str, named_columns: int) -> None:
-    """Refuses to drop the rows of so many numeric columns by a cosine that nobody chose."""
-    if reason := _native.why_metric_is_needed(named_columns):
-        raise ValueError(f"{name}: {reason}; pass metric='l2' with the largest distance, or metric='cosine'")
 
 
 def match_threshold(threshold: float | None, metric: str, columns: int, one_to_one: bool = False) -> str:

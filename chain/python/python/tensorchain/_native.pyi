@@ -9,6 +9,7 @@ from numpy.typing import NDArray
 from typing_extensions import Self
 
 from ._compared import ComparedTexts
+from ._dedupe import Choice, Removed
 from ._inputs import Csr, Rows
 from ._recall import Report, Target
 from ._search import Lists, Neighbors
@@ -267,13 +268,26 @@ def matches(
     engine: Engine, left: Rows, right: Rows | None, options: dict[str, Any], keys: list[list[str]]
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64]]: ...
 def duplicates(
+    engine: Engine, parts: list[Rows], options: dict[str, Any], texts: ComparedTexts | None, choice: Choice
+) -> Removed: ...
+def equal_rows(engine: Engine, parts: list[Rows], choice: Choice) -> Removed: ...
+def equal_texts(engine: Engine, cells: list[str], width: int, unmatchable: list[int], choice: Choice) -> Removed: ...
+def preferred_order(values: NDArray[np.float64] | NDArray[np.int64] | list[str]) -> NDArray[np.uint32]: ...
+def contaminated(
+    engine: Engine, documents: list[str], texts: list[str], threshold: str, min_words: int, has_report: bool
+) -> Removed: ...
+def sample(
+    engine: Engine, rows: Rows, size: int, by_cosine: bool, seed: int, labels: list[str] | None
+) -> tuple[NDArray[np.int64], str]: ...
+def outliers(
     engine: Engine,
     rows: Rows,
-    options: dict[str, Any],
-    keys: list[str] | None,
+    neighbors: int,
+    by_cosine: bool,
+    target: tuple[float, int] | None,
     labels: list[str] | None,
-    texts: ComparedTexts | None,
-) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64], str, list[str], Report | None]: ...
+) -> tuple[NDArray[np.float64], str]: ...
+def export_table(columns: list[tuple[str, NDArray[Any] | list[str]]]) -> Any: ...
 def groups(
     engine: Engine,
     rows: Rows,

@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from . import _native
-from ._inputs import choice, scipy_sparse
+from ._inputs import choice, refuse_given, scipy_sparse
 
 
 def read(
@@ -91,6 +91,15 @@ def read(
     if skip_missing:
         return (*result, np.delete(np.arange(shape[0] + len(skipped)), skipped))
     return rows if id_column is None else result
+
+
+def read_if_path(name: str, data: Any, *, text: str | bool | None = None, column: str | None = None) -> Any:
+    """What `read` gives for a path object, which a text cannot be mistaken for. Anything else is returned as it is."""
+    if isinstance(data, os.PathLike):
+        return read(data, text=text or False, column=column)
+    named = None if text is True else text
+    refuse_given(f"is for a pathlib.Path; pass that column as {name}", text=named, column=column)
+    return data
 
 
 def as_dialect(

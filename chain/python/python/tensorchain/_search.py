@@ -14,6 +14,7 @@ from ._inputs import DISTANCES, Matrix, integer, scipy_sparse, threshold_text
 from ._mapped import warn_of_random_access
 from ._progress import Progress, reporting
 from ._recall import attach_report, recall_target
+from ._tables import Columns, Tabular
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
@@ -22,7 +23,33 @@ Neighbors: TypeAlias = tuple[NDArray[np.int64], NDArray[np.float64]]
 Lists: TypeAlias = tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64]]
 
 
-class ApproximateNeighbors(tuple[NDArray[np.int64], NDArray[np.float64]]):
+class NearestRows(tuple[NDArray[np.int64], NDArray[np.float64]], Tabular):
+    """The result of `search`. It unpacks into the ids and the scores."""
+
+    __slots__ = ()
+
+    @property
+    def table(self) -> Columns:
+        """The neighbours as the columns ``query``, ``rank``, ``row`` and ``score``."""
+        ids, scores = (np.atleast_2d(values) for values in self)
+        queries, ranks = np.nonzero(np.isfinite(scores))
+        return {"query": queries, "rank": ranks, "row": ids[queries, ranks], "score": scores[queries, ranks]}
+
+
+class RowsInRange(tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64]], Tabular):
+    """The result of `range_search`. It unpacks into the offsets, the ids and the scores."""
+
+    __slots__ = ()
+
+    @property
+    def table(self) -> Columns:
+        """As for `search`."""
+        offsets, ids, scores = self
+        queries = np.repeat(np.arange(len(offsets) - 1, dtype=np.int64), np.diff(offsets))
+        return {"query": queries, "rank": np.arange(len(ids)) - offsets[queries], "row": ids, "score": scores}
+
+
+class ApproximateNeighbors(NearestRows):
     """The ids and the scores of a search with a recall. It unpacks into these two, as the result of an exact one does."""
 
     recall: float
@@ -54,7 +81,7 @@ def search(
     threads: int | None = None,
     device: str = "auto",
     progress: Progress = False,
-) -> Neighbors: ...
+) -> NearestRows: ...
 
 
 @overload
@@ -85,7 +112,7 @@ def search(
     threads: int | None = None,
     device: str = "auto",
     progress: Progress = False,
-) -> Neighbors:
+) -> NearestRows:
     """The `k` nearest rows of `corpus` for each query. They are exact unless you pass `recall`.
 
     Args:
@@ -141,7 +168,7 @@ def search(
     shape = (right.rows, len(ids) // max(right.rows, 1))
     neighbors = padded((ids.reshape(shape), scores.reshape(shape)), k, metric)
     if target is None:
-        return neighbors
+        return NearestRows(neighbors)
 
     result = ApproximateNeighbors(neighbors)
     attach_report(result, reached)
@@ -158,7 +185,7 @@ def range_search(
     threads: int | None = None,
     device: str = "auto",
     progress: Progress = False,
-) -> Lists:
+) -> RowsInRange:
     """For each query, every row whose score is at least `threshold`, or whose distance is at most that.
 
     With ``metric="l2"`` this is a radius search, and the threshold is its radius. The threshold is the decimal number
@@ -177,7 +204,7 @@ def range_search(
     left, right = searchable(("corpus", corpus), ("queries", queries), metric, packed, vector=True)
     with reporting(progress, "range_search") as report:
         lists, _ = _native.search(engine(threads, device, report), left, right, metric, None, limit)
-    return lists
+    return RowsInRange(lists)
 
 
 def top_n(

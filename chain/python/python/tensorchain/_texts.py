@@ -119,6 +119,16 @@ def aligned(lists: list[Texts]) -> list[Texts]:
     return [left.beside(right), right.beside(left)]
 
 
+def followed_by(own: Texts, against: Column, terms: str) -> Texts:
+    """The texts, and then those of an older table."""
+    older = as_texts("against", in_order_of(own.labels, against), terms)
+    if len(older.columns) != len(own.columns):
+        raise ValueError(f"against: got {len(older.columns)} columns of texts, expected {len(own.columns)}")
+    own, older = aligned([own, older])
+    columns = [first + second for first, second in zip(own.columns, older.columns, strict=True)]
+    return Texts.of_columns(own.name, own.labels, columns, own.types)
+
+
 def check_inferred_texts(name: str, data: Column) -> None:
     """For a table that only `holds_texts` says is one of texts."""
     if not is_table(data):
@@ -149,13 +159,13 @@ def as_keys(block: Column, right_block: Column, sides: list[Rows]) -> list[list[
     if right_block is not None:
         tables.append(as_texts("right_block", right_block, "words"))
 
-    keys = [_keys(table, side.rows) for table, side in zip(aligned(tables), sides, strict=True)]
+    keys = [block_keys(table, side.rows) for table, side in zip(aligned(tables), sides, strict=True)]
     if right_block is not None and (note := _native.unmatched_keys(*keys)):
         warn(f"right_block: {note}")
     return keys
 
 
-def _keys(table: Texts, rows: int) -> list[str]:
+def block_keys(table: Texts, rows: int) -> list[str]:
     """Equal for the rows that agree in each column. A missing value equals an empty one, and an error nothing."""
     name = table.name
     columns = [[cell.strip() for cell in column] for column in table.columns]

@@ -2,6 +2,7 @@
 //! choose its columns, and turn them into numbers and texts.
 
 pub(crate) mod columns;
+pub(crate) mod export;
 mod numbers;
 
 use std::sync::Arc;

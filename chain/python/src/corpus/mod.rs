@@ -14,11 +14,12 @@ use tensor_datasets::ShingleOptions;
 use tensor_datasets::files::Dialect;
 use tensor_datasets::tasks::RecallReport;
 use tensor_datasets::tasks::corpus::{
-    Corpus, CorpusError, DedupeOptions, Duplicate, FINDING_SHARE, Labels, OutputFolder, Row,
+    Corpus, CorpusError, Duplicate, DuplicateRule, FINDING_SHARE, Labels, OutputFolder, Row, ScanOptions,
+    ShingleCriteria,
 };
 use tensor_kernels::{Control, Kernels, Threads};
-use tensor_tools::commands::files::Destination;
 use tensor_tools::commands::files::input::empty_texts_warning;
+use tensor_tools::commands::files::{Destination, shared_file};
 use tensor_tools::exit::{Exit, Failure};
 use tensor_tools::resources::{ResourceRequest, parse_budget};
 
@@ -41,7 +42,10 @@ const FINDING_SHARE_WITHOUT_OUTPUT: f64 = 0.9;
 #[pyo3(from_item_all)]
 pub(crate) struct Request {
     paths: Vec<PathBuf>,
-    threshold: String,
+    /// Without one, only equal rows are duplicates.
+    threshold: Option<String>,
+    prefer: Option<String>,
+    against: Vec<PathBuf>,
     text: Option<String>,
     /// Present if the rows are vectors instead of texts.
     vectors: Option<Vectors>,
@@ -66,6 +70,12 @@ pub(crate) fn dedupe_files<'py>(
     dialect: PyDialect,
     warn: Py<PyAny>,
 ) -> Result<Bound<'py, PyDict>> {
+    if let Some(file) = shared_file(&request.paths, &request.against) {
+        let file = file.display();
+        return Err(Error::value(format!(
+            "against: {file} is also in paths, so all its rows would be dropped"
+        )));
+    }
     let dialect = as_dialect(dialect);
     let listing = engine.run_any(py, usize::MAX, |kernels| {
         let monitor = Monitor { control: control_of(kernels), warn: &warn };
@@ -81,6 +91,7 @@ pub(crate) fn dedupe_files<'py>(
     result.set_item("shards", listing.shards)?;
     result.set_item("removed", listing.dropped.into_dict(py)?)?;
     result.set_item("kept", listing.kept.into_dict(py)?)?;
+    result.set_item("in_against", listing.in_against.into_pyarray(py))?;
     result.set_item("score", listing.scores.into_pyarray(py))?;
     result.set_item("recall", listing.recall.map(PyReport::from))?;
     Ok(result)
@@ -95,18 +106,22 @@ enum Output {
 impl Request {
     fn run(&self, kernels: &Kernels, dialect: &Dialect, monitor: &Monitor<'_>) -> Result<Listing> {
         let failed = |error| self.exception(error);
-        let options = self.options()?;
-        let corpus = self.open_corpus(kernels, dialect, monitor)?;
+        let (corpus, older) = self.open_corpora(kernels, dialect, monitor)?;
+        let rule = DuplicateRule { near: self.criteria()?, older: older.as_ref(), older_column: None };
         let output = self.out.as_deref().map(|path| self.open_output(path, &corpus)).transpose()?;
 
         let control = &monitor.control;
         let finding =
             control.part(if output.is_some() { FINDING_SHARE } else { FINDING_SHARE_WITHOUT_OUTPUT });
         let warn = |warning| monitor.report(format!("memory: {warning}"));
-        let found = corpus.find_duplicates(&options, &finding, &warn).map_err(failed)?;
+        let found = corpus.find_duplicates(&self.options(), rule, &finding, &warn).map_err(failed)?;
         let summary = found.summary();
         let mut warnings = [&summary.warnings[..], &summary.gap_warnings].concat();
-        warnings.extend(summary.first_empty_row.map(|first| empty_texts_warning(summary.empty_rows, first)));
+        let first_empty_row = summary.first_empty_row.filter(|_| rule.near.is_some());
+        warnings.extend(first_empty_row.map(|first| empty_texts_warning(summary.empty_rows, first)));
+        if let Some((older, summary)) = older.as_ref().zip(found.older_summary()) {
+            monitor.report_about(older, [&summary.warnings[..], &summary.gap_warnings].concat());
+        }
         self.check_listing(summary.rows, found.dropped().count())?;
 
         let written = match &output {
@@ -140,15 +155,20 @@ impl Request {
         }
     }
 
-    fn options(&self) -> Result<DedupeOptions> {
+    fn criteria(&self) -> Result<Option<ShingleCriteria>> {
+        let Some(threshold) = &self.threshold else { return Ok(None) };
         let mut shingles = ShingleOptions::new(self.shingles);
         shingles.fold_accents = self.fold_accents;
+        Ok(Some(ShingleCriteria { shingles, threshold: threshold.parse()? }))
+    }
 
-        let mut options = DedupeOptions::new(shingles, self.threshold.parse()?);
+    fn options(&self) -> ScanOptions {
+        let mut options = ScanOptions::default();
         options.column.clone_from(&self.text);
         options.id_column.clone_from(&self.id_column);
+        options.prefer.clone_from(&self.prefer);
         options.labels = if self.id_column.is_some() { Labels::Ids } else { Labels::None };
-        Ok(options)
+        options
     }
 
     fn resources(&self, kernels: &Kernels) -> Result<ResourceRequest<'_>> {
@@ -164,13 +184,28 @@ impl Request {
         })
     }
 
-    fn open_corpus(&self, kernels: &Kernels, dialect: &Dialect, monitor: &Monitor<'_>) -> Result<Corpus> {
+    /// The input, and the older corpus if there is one.
+    fn open_corpora(
+        &self,
+        kernels: &Kernels,
+        dialect: &Dialect,
+        monitor: &Monitor<'_>,
+    ) -> Result<(Corpus, Option<Corpus>)> {
         let (resources, warnings) = self.resources(kernels)?.resolve();
         // Vectors have a plan of their own.
         if self.vectors.is_none() {
             warnings.into_iter().for_each(|warning| monitor.report(warning));
         }
-        Corpus::open(&self.paths, dialect, resources).map_err(|error| self.exception(error))
+        let open = |paths| Corpus::open(paths, dialect, resources.clone());
+        let corpus = open(&self.paths).map_err(|error| self.exception(error))?;
+        let older =
+            (!self.against.is_empty()).then(|| open(&self.against)).transpose().map_err(
+                |error| match error {
+                    CorpusError::CannotStream(reason) => cannot_stream("against", &reason),
+                    error => self.exception(error),
+                },
+            )?;
+        Ok((corpus, older))
     }
 
     fn open_output(&self, path: &Path, corpus: &Corpus) -> Result<Output> {
@@ -180,7 +215,7 @@ impl Request {
                 .map_err(|error| self.exception(error));
         }
 
-        let inputs: Vec<&Path> = self.paths.iter().map(PathBuf::as_path).collect();
+        let inputs: Vec<&Path> = self.paths.iter().chain(&self.against).map(PathBuf::as_path).collect();
         let out = Destination::open("out:", path, &corpus.formats(), &inputs).map_err(unwritable)?;
         corpus.check_copy(out.format()).map_err(|error| self.exception(error))?;
         Ok(Output::File(out))
@@ -189,10 +224,7 @@ impl Request {
     fn exception(&self, error: CorpusError) -> Error {
         let out = self.out.as_deref().unwrap_or(Path::new("")).display();
         match error {
-            CorpusError::CannotStream(reason) => Error::value(format!(
-                "paths: cannot be streamed, because {}; read() and dedupe() work in memory",
-                as_arguments(&reason)
-            )),
+            CorpusError::CannotStream(reason) => cannot_stream("paths", &reason),
             CorpusError::Usage(reason) => Error::value(format!("out: {out}: {reason}")),
             CorpusError::Input(error) => unreadable(error),
             CorpusError::Scratch { error, .. } => scratch_error(&error),
@@ -201,6 +233,13 @@ impl Request {
             CorpusError::Cancelled => PyKeyboardInterrupt::new_err(()).into(),
         }
     }
+}
+
+fn cannot_stream(argument: &str, reason: &str) -> Error {
+    let reason = as_arguments(reason);
+    Error::value(format!(
+        "{argument}: cannot be streamed, because {reason}; read() and dedupe() work in memory"
+    ))
 }
 
 fn unwritable(failure: Failure) -> Error {
@@ -241,6 +280,7 @@ struct Listing {
     shards: Vec<String>,
     dropped: Side,
     kept: Side,
+    in_against: Vec<bool>,
     scores: Vec<f64>,
     recall: Option<RecallReport>,
 }
@@ -253,7 +293,11 @@ impl Listing {
         let mut listing = Self { rows, ..Self::default() };
         let mut shard_numbers = HashMap::new();
         for duplicate in duplicates {
-            let Duplicate { dropped, kept, score } = duplicate?;
+            let Duplicate { dropped, mut kept, is_kept_elsewhere, score } = duplicate?;
+            // An older corpus may lack the ids.
+            if dropped.id.is_some() {
+                kept.id.get_or_insert_default();
+            }
             for (side, row) in [(&mut listing.dropped, dropped), (&mut listing.kept, kept)] {
                 let shard = *shard_numbers.entry(row.shard).or_insert_with(|| {
                     listing.shards.push(row.shard.display().to_string());
@@ -261,6 +305,7 @@ impl Listing {
                 });
                 side.push(row, shard);
             }
+            listing.in_against.push(is_kept_elsewhere);
             listing.scores.push(score);
         }
         Ok(listing)

@@ -91,6 +91,7 @@ class RowSearcher:
         """The offsets, ids and distances of the rows within `radius` of each query, nearest first."""
         threshold = radius_as_threshold(radius, self._metric)
         rows, queries, index = self._prepared(queries, float(radius))
+        found: Lists
         if index is None:
             found = range_search(rows, queries, threshold, self._metric, threads=threads, device=device)
         elif isinstance(index, Index):
