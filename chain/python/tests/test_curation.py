@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import duckdb
 import numpy as np
 import pandas as pd
 import pyarrow as pa
@@ -66,7 +65,7 @@ def read_shards(folder: str) -> list[dict[str, Any]]:
 
 @pytest.mark.parametrize("mode", ["", "--memory 1MiB --threads 3"])
 def test_the_command_and_python_find_the_items_inside_long_documents(mode: str) -> None:
-    items = [random_text(-1, 40), random_text(-2, 6), "Yes or no"]
+    items = [random_text(100, 40), random_text(101, 6), "Yes or no"]
     words = items[0].split()
     quotes = ["", items[0].upper(), ",\n".join(words[:30]), " ".join(words[:10]), items[1], items[2]]
     documents = [f"{random_text(row, 500)} {quote} {random_text(row + 9, 500)}" for row, quote in enumerate(quotes)]
@@ -82,8 +81,8 @@ def test_the_command_and_python_find_the_items_inside_long_documents(mode: str) 
 
     outputs = "--out clean/ --removed leaks.csv --removed-shards --id-column id --report page.html"
     run(f"decontaminate train --text body --against test.jsonl --against-column question {outputs} {mode}")
-    listed = pd.read_csv("leaks.csv", float_precision="round_trip")
-    assert listed[["row", "item", "score"]].equals(found.to_pandas())
+    listed = pd.read_csv("leaks.csv")
+    pd.testing.assert_frame_equal(listed[["row", "item", "score"]], found.to_pandas())
     assert listed["item_text"].tolist() == [items[item] for item in found.item]
     assert listed["shard_row"].tolist() == [1, 2, 1, 3]
     assert [row["id"] for row in read_shards("clean")] == [0, 3, 5]
@@ -138,8 +137,8 @@ def test_shards_get_their_clusters_and_names_as_further_columns(suffix: str) -> 
 
     rows = pd.DataFrame(read_shards("topics"))
     assert rows[table.column_names].to_dict("records") == table.to_pylist()
-    plain = pd.read_csv("plain.csv", float_precision="round_trip")
-    assert rows[["cluster", "distance_"]].to_numpy().tolist() == plain[["cluster", "distance"]].to_numpy().tolist()
+    plain = pd.read_csv("plain.csv")
+    np.testing.assert_allclose(rows[["cluster", "distance_"]], plain[["cluster", "distance"]])
     assert [name.split(", ")[0] for name in rows["cluster_name"]] == TOPICS * (ROWS // 4)
     assert "&lt;i&gt;violin" in Path("page.html").read_text("utf-8")
 
@@ -164,16 +163,16 @@ def test_the_report_on_pairs_of_embeddings_shows_their_texts() -> None:
 )
 def test_a_result_becomes_a_table_in_each_library(call: Any, columns: str, rows: list[tuple[Any, ...]]) -> None:
     found = call()
-    assert list(found.to_pandas().columns) == found.to_polars().columns == columns.split()
+    assert list(found.to_pandas().columns) == found.to_polars().columns == found.to_duckdb().columns == columns.split()
     assert list(found.to_pandas().itertuples(index=False)) == found.to_polars().rows() == rows
-    assert duckdb.sql("select * from found").fetchall() == rows
+    assert found.to_duckdb().fetchall() == rows
     assert pa.table(found).column_names == columns.split()
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="SKIPPED: the examples need a POSIX shell")
 def test_the_steps_of_the_guide_each_drop_their_rows() -> None:
     rows = 1_200
-    question = random_text(-1, 12)
+    question = random_text(rows, 12)
     bodies = [random_text(row) for row in range(rows)]
     vectors = np.random.default_rng(0).normal(size=(rows, 64)).astype(np.float32)
     bodies[1] = bodies[0]

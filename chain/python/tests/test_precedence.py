@@ -49,7 +49,7 @@ def shards(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, table in {"new": NEW, "old": OLD}.items():
         Path(name).mkdir()
         for first in range(0, len(table), 70):
-            pq.write_table(table.slice(first, 70), f"{name}/{first}.parquet")
+            pq.write_table(table.slice(first, 70), f"{name}/{first:03}.parquet")
 
 
 def expected(column: str, threshold: float | None, prefers: bool, has_older: bool) -> Verdicts:
@@ -67,7 +67,9 @@ def expected(column: str, threshold: float | None, prefers: bool, has_older: boo
     staying = list(range(ROWS, len(values))) if has_older else []
     verdicts = []
     for row in sorted(range(ROWS), key=lambda row: -quality[row]) if prefers else range(ROWS):
-        kept = next((other for other in staying if is_pair[row, other] or is_pair[other, row]), None)
+        partners = [other for other in staying if is_pair[row, other] or is_pair[other, row]]
+        equal_texts = [other for other in partners if column == "body" and values[other] == values[row]]
+        kept = next(iter(equal_texts + partners), None)
         if kept is None:
             staying.append(row)
         else:
@@ -109,7 +111,7 @@ def test_all_ways_drop_the_rows_of_the_definition(
         assert (
             listed["kept_shard"].str.removesuffix(".parquet").astype(int) + listed["kept_shard_row"] == listed["kept"]
         ).all()
-        written = pa.concat_tables(pq.read_table(f"{folder}/{first}.parquet") for first in range(0, ROWS, 70))
+        written = pa.concat_tables(pq.read_table(f"{folder}/{first:03}.parquet") for first in range(0, ROWS, 70))
         assert written.to_pylist() == NEW.filter(found.keep).to_pylist()
 
         page = Path("page.html").read_text("utf-8")
@@ -180,7 +182,7 @@ def test_a_bad_argument_is_named(arguments: dict[str, Any], message: str) -> Non
 
 def test_a_corpus_is_not_compared_with_itself() -> None:
     with pytest.raises(ValueError, match="also in paths"):
-        tc.dedupe_files("new", text="body", against=["old", "new/70.parquet"])
+        tc.dedupe_files("new", text="body", against=["old", "new/070.parquet"])
 
 
 def test_dask_prefers_the_same_rows(monkeypatch: pytest.MonkeyPatch) -> None:
