@@ -142,7 +142,9 @@ def first_texts(shards: Path, column: str) -> list[str]:
 def decontamination(bench: Bench, shards: Path, column: str, items: Path) -> Iterator[Figure]:
     job = ["decontaminate", f"--text={column}", f"--against={items}", "--against-column=text", f"--out={bench.out}/"]
     ours = bench.ours(*job, shards)
-    rows, kept = (sum(pq.read_metadata(path).num_rows for path in own.rglob("*.parquet")) for own in (shards, bench.out))
+    rows, kept = (
+        sum(pq.read_metadata(path).num_rows for path in own.rglob("*.parquet")) for own in (shards, bench.out)
+    )
     yield Figure("clean documents that go, in %", 100 * (rows - kept) / rows, most=0.1)
 
     texts = first_texts(shards, column)
@@ -151,7 +153,11 @@ def decontamination(bench: Bench, shards: Path, column: str, items: Path) -> Ite
     documents = [f"{texts[at % len(texts)]}\n{item}\n{texts[-at % len(texts)]}" for at, item in enumerate(planted)]
     pq.write_table(pa.table({column: documents}), bench.folder / "planted.parquet")
     bench.ours(*job, bench.folder / "planted.parquet", runs=1)
-    yield Figure(f"of {len(planted)} verbatim items, those that stay", pq.read_metadata(bench.out / "planted.parquet").num_rows, most=0)
+    yield Figure(
+        f"of {len(planted)} verbatim items, those that stay",
+        pq.read_metadata(bench.out / "planted.parquet").num_rows,
+        most=0,
+    )
 
     if is_installed("datatrove"):
         first = bench.folder / "first"
@@ -173,7 +179,9 @@ def samples(bench: Bench, path: Path) -> Iterator[Figure]:
     yield Figure(name, sampling.seconds / clustering.seconds, most=1.2)
 
     rng = np.random.default_rng(0)
-    queries, at_random = (rows[np.sort(rng.choice(len(rows), count, replace=False))] for count in (min(HELD_ROWS, len(rows)), size))
+    queries, at_random = (
+        rows[np.sort(rng.choice(len(rows), count, replace=False))] for count in (min(HELD_ROWS, len(rows)), size)
+    )
     chosen = rows[pq.read_table(listed)["row"].to_numpy()]
     ours, theirs = (tc.search(own, queries, 1, "l2")[1].mean() for own in (chosen, at_random))
     yield Figure("mean distance to the sample, over that to a random one", ours / theirs, most=0.9)

@@ -166,7 +166,6 @@ def test_a_result_becomes_a_table_in_each_library(call: Any, columns: str, rows:
     assert list(found.to_pandas().columns) == found.to_polars().columns == found.to_duckdb().columns == columns.split()
     assert list(found.to_pandas().itertuples(index=False)) == found.to_polars().rows() == rows
     assert found.to_duckdb().fetchall() == rows
-    assert pa.table(found).column_names == columns.split()
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="SKIPPED: the examples need a POSIX shell")

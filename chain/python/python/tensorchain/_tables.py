@@ -15,7 +15,7 @@ Columns: TypeAlias = dict[str, NDArray[Any]]
 
 
 class Tabular:
-    """A result whose `table` has named columns. PyArrow reads the result itself, through Arrow's interface."""
+    """A result whose `table` has named columns."""
 
     __slots__ = ()
 
@@ -35,9 +35,6 @@ class Tabular:
     def to_duckdb(self) -> Any:
         """The `table` as a relation of DuckDB's default connection."""
         return importlib.import_module("duckdb").from_arrow(self._exported())
-
-    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self._exported().__arrow_c_stream__(requested_schema)
 
     def _exported(self) -> Any:
         return _native.export_table([(name, _plain(values)) for name, values in self.table.items()])

@@ -24,7 +24,7 @@ fn the_preferred_row_stays_unless_an_older_one_equals_it() {
     let dir = with_notes();
     dir.ok("dedupe notes.csv --text body --prefer stars --against older.csv --out kept.csv --removed gone.csv --removed-no-texts");
     assert_eq!(dir.read("kept.csv"), "body,stars\nSame,2\nsame,3\n,4\n,5\nsame ,6\n");
-    assert_eq!(dir.read("gone.csv"), "row,kept,score,kept_in\n0,2,1,input\n6,1,1,against\n7,2,1,input\n");
+    assert_eq!(dir.read("gone.csv"), "row,kept,score,kept_in\n0,2,1.0,input\n6,1,1.0,against\n7,2,1.0,input\n");
 }
 
 #[test]
@@ -101,5 +101,5 @@ fn copies_of_an_outlier_do_not_hide_each_other() {
     dir.write("points.csv", "name,x\na,9\nb,0\nc,1\nd,2\ne,9\n");
     dir.ok("outliers points.csv -k 1 --drop 0.4 --out usual.csv --list scores.csv");
     assert_eq!(dir.read("usual.csv"), "name,x\nb,0\nc,1\nd,2\n");
-    assert_eq!(dir.read("scores.csv"), "row,score,nearest\n0,7,3\n4,7,3\n1,1,2\n2,1,1\n3,1,2\n");
+    assert_eq!(dir.read("scores.csv"), "row,score,nearest\n0,7.0,3\n4,7.0,3\n1,1.0,2\n2,1.0,1\n3,1.0,2\n");
 }
