@@ -4,7 +4,8 @@
 
 SHARDS/ has Parquet with a column of texts and one of numbers to prefer by. ITEMS.jsonl has test items in a column
 `text`, none of which is in the shards. The floors are for 1 GB of text and a million embeddings. Each job runs in a new
-process on one thread. It needs Linux and PyArrow, and exits with 1 if a floor is missed.
+process on one thread. It needs Linux and PyArrow, and exits with 1 if a floor is missed. The peers are `polars`, and
+`datatrove` with `spacy`, `regex` and `xxhash<4`.
 """
 
 import argparse

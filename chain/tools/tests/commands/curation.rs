@@ -24,7 +24,10 @@ fn the_preferred_row_stays_unless_an_older_one_equals_it() {
     let dir = with_notes();
     dir.ok("dedupe notes.csv --text body --prefer stars --against older.csv --out kept.csv --removed gone.csv --removed-no-texts");
     assert_eq!(dir.read("kept.csv"), "body,stars\nSame,2\nsame,3\n,4\n,5\nsame ,6\n");
-    assert_eq!(dir.read("gone.csv"), "row,kept,score,kept_in\n0,2,1.0,input\n6,1,1.0,against\n7,2,1.0,input\n");
+    assert_eq!(
+        dir.read("gone.csv"),
+        "row,kept,score,kept_in\n0,2,1.0,input\n6,1,1.0,against\n7,2,1.0,input\n"
+    );
 }
 
 #[test]
