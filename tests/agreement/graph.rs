@@ -83,20 +83,18 @@ fn answers_digest(kernels: &Kernels, index: &Index) -> u64 {
 
 #[test]
 fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
-    for (metric, dim, expected) in [
-        (Metric::Cosine, 150, [2_879_834_243_863_164_298, 9_575_774_299_731_247_483]),
-        (Metric::L2, 20, [5_090_838_408_547_138_255, 7_038_659_255_026_177_057]),
-        (Metric::Dot, 70, [4_968_867_247_840_559_468, 12_825_558_943_260_086_222]),
-    ] {
-        let values = rows(1_500, dim, 1);
-        for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
-            let index = trained(kernels, view(&values, dim), metric, turn);
-            assert_eq!(
-                [digest(&without_limits(file_of(&index))), answers_digest(kernels, &index)],
-                expected,
-                "{kernels:?}"
-            );
-        }
+    let cases = [(Metric::Cosine, 150), (Metric::L2, 20), (Metric::Dot, 70)];
+    let expected = [
+        [2_879_834_243_863_164_298, 11_256_783_726_603_344_356],
+        [5_090_838_408_547_138_255, 7_038_659_255_026_177_057],
+        [4_968_867_247_840_559_468, 12_825_558_943_260_086_222],
+    ];
+    for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
+        let digests = cases.map(|(metric, dim)| {
+            let index = trained(kernels, view(&rows(1_500, dim, 1), dim), metric, turn);
+            [digest(&without_limits(file_of(&index))), answers_digest(kernels, &index)]
+        });
+        assert_eq!(digests, expected, "{kernels:?}");
     }
 }
 
@@ -115,8 +113,8 @@ fn every_level_and_thread_count_gives_one_graph_by_a_fast_build() {
     };
     let cases = [(Metric::Cosine, 70), (Metric::L2, 20)];
     let expected = [
-        [1_980_880_013_458_203_857, 10_052_226_860_783_300_394],
-        [3_828_935_708_334_587_606, 4_948_509_864_699_411_811],
+        [1_980_880_013_458_203_857, 4_016_713_926_943_663_742],
+        [3_828_935_708_334_587_606, 3_183_708_367_745_190_426],
     ];
 
     let all = every_backend_and_portable().unwrap();
@@ -154,7 +152,7 @@ fn every_level_and_thread_count_refreshes_the_version_3_file_alike() {
 
         let file = file_of(&index);
         let digests = [digest(&without_limits(file.clone())), answers_digest(kernels, &open(&file).unwrap())];
-        assert_eq!(digests, [4_032_226_380_557_906_377, 14_834_007_404_959_721_514], "{kernels:?}");
+        assert_eq!(digests, [4_032_226_380_557_906_377, 13_833_142_364_309_367_001], "{kernels:?}");
     }
 }
 
@@ -169,7 +167,7 @@ fn every_level_and_thread_count_measures_held_out_rows_alike() {
         index.refresh(kernels, None).unwrap();
 
         let digests = [digest(&without_limits(file_of(&index))), answers_digest(kernels, &index)];
-        assert_eq!(digests, [9_416_190_047_834_598_372, 5_556_950_904_993_762_007], "{kernels:?}");
+        assert_eq!(digests, [5_758_725_042_789_233_749, 9_744_887_917_368_672_645], "{kernels:?}");
     }
 }
 

@@ -35,8 +35,8 @@ const TASK_NODES: usize = 256;
 
 /// Whether a graph can be linked in leaves, and gains by it.
 pub(crate) const fn suits_leaves(metric: Metric, rows: usize, dim: usize) -> bool {
-    let _ = metric; // TRIAL
-    dim <= canonical::MAX_DIM && rows >= MIN_NODES && rows <= MAX_NODES
+    // By dot product, edges among near nodes need three times the beam for the same recall.
+    !matches!(metric, Metric::Dot) && dim <= canonical::MAX_DIM && rows >= MIN_NODES && rows <= MAX_NODES
 }
 
 /// Nodes under their new numbers.

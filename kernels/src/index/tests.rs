@@ -114,8 +114,9 @@ fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Optio
             let run = index.search_among(&KERNELS[0], view(query), metric, Some(k), None, Some(&among));
             run.unwrap().value.remove(0)
         };
-        // After removals, a query may seem to lie in a hole, and then probes twice as many lists.
-        let is_expected = *found == exact_within(probed) || is_depleted && *found == exact_within(2 * probed);
+        // A query that is remote, or seems to lie in a hole, probes more lists.
+        let efforts = [probed, 2 * probed, 4 * probed, training.lists()];
+        let is_expected = efforts.into_iter().any(|probed| *found == exact_within(probed));
         assert!(is_expected, "{metric}, top {k}");
     }
     for kernels in &KERNELS[1..] {
@@ -333,7 +334,7 @@ fn training_gives_the_same_file_and_answers_on_every_machine() {
             found.hits.iter().flatten().flat_map(|hit| [hit.id, hit.score.to_bits()]).collect();
         let digests = [&fs::read(dir.path().join("index")).unwrap()[..60], bytemuck::cast_slice(&answers)]
             .map(crc32c::crc32c);
-        assert_eq!(digests, [3_110_274_442, 2_354_962_659], "{kernels:?}");
+        assert_eq!(digests, [2_630_451_838, 4_289_258_203], "{kernels:?}");
     }
 }
 

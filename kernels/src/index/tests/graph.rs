@@ -58,14 +58,14 @@ fn later_rows_are_found_and_removed_ones_are_walked_through() {
 }
 
 #[test]
-fn a_graph_from_leaves_has_its_recall_before_and_after_a_refresh() {
+fn a_graph_by_insertion_has_its_recall_before_and_after_a_refresh() {
     let mut values = rows(ROWS, 1);
     values.copy_within(..500 * DIM, 500 * DIM);
     values[..DIM].fill(0.0);
     let queries = rows(300, 2);
     let mut index = index_of(&values);
     let options = TrainOptions::new(Metric::Cosine).by(TrainMethod::Graph);
-    index.train(best(), &TrainOptions { max_k: 30, fast_build: true, ..options }).unwrap();
+    index.train(best(), &TrainOptions { max_k: 30, fast_build: false, ..options }).unwrap();
     assert!(checked(&index, &queries, &TOP) != checked(&with_graph(&values), &queries, &TOP));
 
     (0..ROWS as u64).step_by(10).for_each(|id| assert!(index.remove(id)));
@@ -185,7 +185,7 @@ fn a_cancelled_or_refused_graph_leaves_the_index_as_it_was() {
     let mut index = trained(&rows(ROWS, 1), Metric::L2);
     let control = Control::new();
     let kernels = best().with_control(&control);
-    let options = TrainOptions::new(Metric::L2).by(TrainMethod::Graph);
+    let options = TrainOptions { fast_build: false, ..TrainOptions::new(Metric::L2).by(TrainMethod::Graph) };
     let result = std::thread::scope(|scope| {
         let building = scope.spawn(|| index.train(&kernels, &options));
         while control.progress().total != ROWS as u64 && !building.is_finished() {

@@ -36,6 +36,8 @@ fn searches_changes_and_files_give_the_answers_of_f32() {
         narrow.train(best(), &options).unwrap();
         narrow.upsert(&later_ids, view(&later)).unwrap();
         assert!((0..300).all(|id| wide.remove(3 * id) && narrow.remove(3 * id)));
+        wide.refresh(best(), None).unwrap();
+        narrow.refresh(best(), None).unwrap();
 
         narrow.save_prepared(best(), &path).unwrap();
         let reopened = TypedIndex::open(&path).unwrap();

@@ -104,11 +104,14 @@ fn many_changes_make_the_training_stale_also_in_its_file() {
         index.upsert(&Vec::from_iter(0..1_200), view(&values)).unwrap();
         assert!(index.add(&[0], view(&values[..DIM])).is_err() && !index.remove(5_000));
         assert_eq!(is_stale(&index), (0, false));
-        (0..120).for_each(|id| assert!(index.remove(id)));
-        index.add(&Vec::from_iter(2_000..2_120), view(&rows(120, 2))).unwrap();
-        assert_eq!(is_stale(&index), (240, false));
+        index.add(&Vec::from_iter(2_000..2_300), view(&rows(300, 2))).unwrap();
+        assert_eq!(is_stale(&index), (300, false));
+        index.add(&[2_300], view(&values[..DIM])).unwrap();
+        assert_eq!(is_stale(&index), (301, true));
+
+        // A graph that has lost a row is saved refreshed.
         index.replace(&[500], view(&values[..DIM])).unwrap();
-        assert_eq!(is_stale(&index), (241, true));
+        assert_eq!(is_stale(&index), if method == TrainMethod::Lists { (302, true) } else { (0, false) });
         index.train(best(), &options).unwrap();
         assert_eq!(is_stale(&index), (0, false));
     }
