@@ -168,10 +168,9 @@ def test_a_large_job_that_suits_only_lloyds_method_gets_no_warning():
 @pytest.mark.parametrize(("metric", "scale"), [("l2", 1e-3), ("l2", 1e6), ("cosine", 1)])
 def test_labels_that_reuse_the_full_round_are_the_nearest_centres(metric, scale):
     rng = np.random.default_rng(0)
-    rows = (
-        scale * (rng.normal(size=(2_500, 48))[rng.integers(2_500, size=10_000)] + rng.normal(3, 0.6, (10_000, 48)))
-    ).astype(np.float32)
-    options = {"metric": metric, "weights": rng.integers(0, 3, len(rows))}
+    middles = rng.normal(size=(2_500, 64))[rng.integers(2_500, size=16_000)]
+    rows = (scale * rng.normal(middles + 3, 0.9)).astype(np.float32)
+    options = {"metric": metric, "weights": rng.integers(0, 8, len(rows))}
     fitted = tc.kmeans(rows, 2_100, method="local", **options)
     assert fitted.inertia != tc.kmeans(rows, 2_100, method="local", full_round=False, **options).inertia
     assert np.array_equal(fitted.labels, tc.kmeans(rows, 2_100, init=fitted.centers, max_iter=0, **options).labels)

@@ -354,6 +354,7 @@ class Index:
     @overload
     def search(
         self,
+        /,
         queries: Matrix,
         k: int = 10,
         metric: str | None = None,
@@ -372,6 +373,7 @@ class Index:
     @overload
     def search(
         self,
+        /,
         queries: Matrix,
         k: int = 10,
         metric: str | None = None,
@@ -390,6 +392,7 @@ class Index:
     @_repairing
     def search(
         self,
+        /,
         queries: Matrix,
         k: int = 10,
         metric: str | None = None,
