@@ -194,10 +194,9 @@ impl<S: RowSink> Hashing<'_, S> {
         let is_matchable = statistics.gaps.unmatchable.pop().is_none();
 
         statistics.preferences.extend(row.preference);
-        if let [first, others @ ..] = &*row.cells
-            && others.iter().all(String::is_empty)
-        {
-            statistics.placeholders.add(first);
+        let mut filled = row.cells.iter().filter(|cell| !cell.is_empty());
+        if let (Some(only), None) = (filled.next(), filled.next()) {
+            statistics.placeholders.add(only);
         }
 
         let size = self.sink.add(buffers, row, is_matchable);
