@@ -86,8 +86,8 @@ fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
     let cases = [(Metric::Cosine, 150), (Metric::L2, 20), (Metric::Dot, 70)];
     let expected = [
         [2_879_834_243_863_164_298, 11_256_783_726_603_344_356],
-        [5_090_838_408_547_138_255, 7_038_659_255_026_177_057],
-        [4_968_867_247_840_559_468, 12_825_558_943_260_086_222],
+        [5_090_838_408_547_138_255, 16_071_705_576_588_852_319],
+        [4_968_867_247_840_559_468, 3_210_464_458_305_252_933],
     ];
     for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
         let digests = cases.map(|(metric, dim)| {

@@ -6,11 +6,9 @@ use super::npz::Archive;
 use crate::files::error::Fault;
 use crate::files::rows::elements::{Class, Element};
 use crate::files::rows::matrix::{Labels, Matrix};
+use crate::files::write::{CENTRE, CENTRED_CODES, CODES};
 use crate::files::{Context, Rows, memory};
 
-pub(crate) const CODES: &str = "codes";
-pub(crate) const CENTRED_CODES: &str = "centred_codes";
-pub(crate) const CENTRE: &str = "centre";
 const SCALES: &str = "scales";
 const OFFSETS: &str = "offsets";
 /// Saved with the other fields of Python's `Int8Rows`.

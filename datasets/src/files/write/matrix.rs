@@ -10,7 +10,6 @@ use zip::{CompressionMethod, ZipWriter};
 use super::format::FileFormat;
 use super::record::{Cell, Column, ColumnType};
 use super::table::TableWriter;
-use crate::files::arrays::quantized::{CENTRE, CENTRED_CODES, CODES};
 use crate::files::rows::npy_header::Header;
 use crate::files::write::zip_output::{ZipOutput, write_zip};
 use crate::files::{Heading, write_npy};
@@ -100,6 +99,11 @@ pub fn write_wide_matrix(
         }
     }
 }
+
+/// The names of arrays in an archive of int8 rows.
+pub(crate) const CODES: &str = "codes";
+pub(crate) const CENTRED_CODES: &str = "centred_codes";
+pub(crate) const CENTRE: &str = "centre";
 
 /// Writes int8 rows as a `.npz` with the arrays `codes`, `scales`, `ids` and, for [`Int8Mode::MinMax`], `offsets`.
 ///

@@ -36,6 +36,7 @@ pub(super) mod zip_output;
 
 pub use csv_table::looks_like_formula;
 pub use format::FileFormat;
+pub(crate) use matrix::{CENTRE, CENTRED_CODES, CODES};
 pub use matrix::{write_int8, write_int8_around, write_matrix, write_wide_matrix};
 #[cfg(feature = "parquet")]
 pub(super) use parquet_arrays::{
