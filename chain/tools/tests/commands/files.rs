@@ -192,8 +192,8 @@ fn an_index_replaces_no_other_file_and_drops_no_scales() {
     assert_eq!(dir.read("faiss.index"), "IxF2");
 
     dir.ok("quantize rows.csv --out q.npz");
-    dir.fails("index build q.npz --dtype int8 --out q.index", 1, "--column codes --dtype int8");
-    for remedy in ["--column codes --dtype int8", "--dtype float16"] {
+    dir.fails("index build q.npz --metric l2 --dtype int8 --out q.index", 1, "has no scales");
+    for remedy in ["--column codes --dtype int8", "--metric l2 --dtype float16"] {
         dir.ok(&format!("index build q.npz {remedy} --out q.index"));
     }
 }

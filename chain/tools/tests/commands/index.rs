@@ -65,7 +65,7 @@ fn a_graph_replaces_the_lists_and_their_codes() {
     assert_eq!(info["nodes_bytes"], fs::metadata(dir.path("grid.index.nodes")).unwrap().len());
 
     dir.write("grid.index.nodes", [7; 200]);
-    dir.fails(search, 20, "grid.index.nodes is damaged");
+    assert_eq!(dir.json(search)["results"], found["results"]);
     assert!(dir.ok("index prepare grid.index").0.contains("graph    by l2"));
     assert_eq!(dir.json(search)["results"], found["results"]);
     dir.fails("index build grid.csv --method graph --lists 4 --out grid.index", 2, "a graph has none");
@@ -104,7 +104,8 @@ fn a_graph_is_built_fast_by_default() {
         fs::read(dir.path("a.index")).unwrap()
     };
 
-    assert!(build("") == build("--fast-build") && build("") != build("--fast-build=false"));
+    let by_default = build("--metric cosine");
+    assert!(by_default == build("--fast-build") && by_default != build("--fast-build=false"));
 }
 
 #[test]
@@ -150,13 +151,13 @@ fn rows_of_any_format_pass_through_a_file_and_give_the_same_index() {
 }
 
 #[test]
-fn lost_codes_cost_only_time_and_damage_is_an_error() {
+fn lost_or_damaged_codes_cost_only_time() {
     let (dir, search) = (grid(), "search grid.index asked.csv --recall 0.9 --out -");
     let (expected, mut codes) = (dir.ok(search).0, fs::read(dir.path("grid.index.codes")).unwrap());
     codes[200..100_000].fill(7);
     dir.write("grid.index.codes", codes);
-    dir.fails("index info grid.index", 20, "grid.index.codes is damaged; delete it");
-    dir.ok("index info grid.index --no-timing");
+    assert_eq!(dir.ok(search).0, expected);
+    dir.ok("index info grid.index");
     dir.fails("index info grid.index --no-timing --verify", 20, "grid.index.codes is damaged");
     fs::remove_file(dir.path("grid.index.codes")).unwrap();
     let (found, notices) = dir.ok(search);
