@@ -27,7 +27,7 @@ CASES: dict[str, Callable[[str], Iterable[ArrayLike]]] = {
     "hamming": lambda device: tc.search(BYTES, BYTES[:65], metric="hamming", packed=True, device=device),
     "pairs": lambda device: fields(tc.pairs(ROWS[:513], threshold=0.3, device=device), "indptr indices data"),
     "distances": lambda device: [tc.distances(ROWS[:65], device=device)],
-    "kmeans": lambda device: fields(tc.kmeans(ROWS, 17, max_iter=5, device=device), "centers labels"),
+    "kmeans": lambda device: fields(tc.kmeans(ROWS, 17, max_iter=5, seed=0, device=device), "centers labels"),
     "int8": lambda device: fields(tc.quantize_int8(ROWS, device=device), "codes scales"),
     "conflicts": lambda device: fields(tc.conflicts(ROWS[:65, :5], device=device), "left right rules"),
 }

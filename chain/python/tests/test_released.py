@@ -69,6 +69,13 @@ def test_a_sparse_index_remembers_the_names_of_its_columns(stored: Path) -> None
     assert (ids + 1000).tolist() == recorded
 
 
+def check_approximate(index: tc.Index, queries: Any, metric: str, recorded: Any) -> None:
+    """An unusual query gets more effort than its release gave it, and may then find more of its true neighbours."""
+    found = index.search(queries, 5, metric, recall=0.8)[0].tolist()
+    for now, then, true in zip(found, recorded, index.search(queries, 5, metric)[0].tolist(), strict=True):
+        assert now == then or set(then) & set(true) <= set(now) & set(true)
+
+
 def later_ids(stored: Path, name: str) -> Any:
     return json.loads((stored / "expected.json").read_text())["later_ids"][name]
 
@@ -79,8 +86,7 @@ def later_ids(stored: Path, name: str) -> Any:
 )
 def test_a_changed_index_gives_the_recorded_neighbors(name: str, metric: str, stored: Path) -> None:
     index = tc.Index.open(stored / f"{name}.index")
-    ids, _ = index.search(trained_queries(stored), 5, metric, recall=0.8)
-    assert ids.tolist() == later_ids(stored, name)
+    check_approximate(index, trained_queries(stored), metric, later_ids(stored, name))
 
 
 @since_0_1_5
@@ -99,8 +105,7 @@ def test_a_changed_index_gives_the_recorded_neighbors(name: str, metric: str, st
 )
 def test_a_trained_index_answers_alike_loaded_and_mapped(name: str, metric: str, mapped: bool, stored: Path) -> None:
     index = tc.Index.open(stored / f"{name}.index", mapped=mapped)
-    ids, _ = index.search(trained_queries(stored), 5, metric, recall=0.8)
-    assert ids.tolist() == later_ids(stored, name)
+    check_approximate(index, trained_queries(stored), metric, later_ids(stored, name))
 
 
 @since_0_1_5

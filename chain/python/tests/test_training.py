@@ -67,7 +67,8 @@ def test_a_new_row_does_not_inherit_the_name_of_a_removed_one(tmp_path):
     index = tc.Index.open(tmp_path / "a.index")
     index.remove([1])
     index.save(tmp_path / "a.index")
-    assert tc.Index.open(tmp_path / "a.index").add([[3]]).tolist() == [2]
+    opened = tc.Index.open(tmp_path / "a.index")
+    assert opened.names(opened.add([[3]])).tolist() == [None]
 
 
 def test_wrong_requests_name_their_cause(trained):
@@ -120,7 +121,9 @@ def test_a_graph_reaches_its_recall_and_survives_files_and_pickles(tmp_path):
     found = index.search(QUERIES, 10, "l2", recall=0.9)
     assert recall_of(found, index.search(QUERIES, 10, "l2")) >= 0.89 and found[0][0, 0] == 9_000
     assert found.beam >= 10 and (found.lists, found.exact, found.stale) == (0, False, False)
-    (tmp_path / "a.index.codes").write_bytes(b"of the index that was here before")
+    (tmp_path / "a.index.codes").write_bytes(b"TCCODES\0 of the index that was here before")
+    index.refresh()
+    found = index.search(QUERIES, 10, "l2", recall=0.9)
     index.save(tmp_path / "a.index")
     assert sorted(os.listdir(tmp_path)) == ["a.index", "a.index.nodes"]
     for other in (tc.Index.open(tmp_path / "a.index"), pickle.loads(pickle.dumps(index))):

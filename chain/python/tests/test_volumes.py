@@ -66,10 +66,17 @@ def test_a_ledger_refuses_a_volume_without_syncs() -> None:
     assert "not supported" in done.stderr
 
 
-@pytest.mark.parametrize("shape", [(100, 64), (4, 4), (20_000, 64)], ids=["index", "codes", "converted rows"])
+@pytest.mark.parametrize("shape", [(100, 64), (20_000, 64)], ids=["index", "converted rows"])
 def test_a_full_disk_is_an_error_that_names_the_index(shape: tuple[int, int]) -> None:
     np.save("rows.npy", np.random.default_rng(0).integers(100, size=shape, dtype=np.uint8))
     done = run_under(small_disk(4096), *TOOLS, *BUILD.split())
     assert done.returncode != 0
     assert done.stderr.endswith("cannot save out/rows.index: No space left on device (os error 28)\n")
     assert done.stdout == ""
+
+
+def test_an_index_is_built_on_a_disk_without_room_for_its_codes() -> None:
+    np.save("rows.npy", np.random.default_rng(0).integers(100, size=(4, 4), dtype=np.uint8))
+    done = run_under(small_disk(4096), *TOOLS, *BUILD.split())
+    assert done.returncode == 0
+    assert "saved without its second file" in done.stderr
