@@ -62,7 +62,8 @@ fn a_new_modification_time_is_an_error_only_with_new_content() {
         let mut mapped_offsets = vec![ids_at - 1];
         if method.is_some() {
             let row_crcs_at = ids_at + 8 * ROWS;
-            let in_attachment = fs::read(&path).unwrap().windows(5).rposition(|bytes| bytes == b"names").unwrap();
+            let in_attachment =
+                fs::read(&path).unwrap().windows(5).rposition(|bytes| bytes == b"names").unwrap();
             mapped_offsets.extend([row_crcs_at, in_attachment]);
         }
 

@@ -2,7 +2,7 @@
 //!
 //! Such a query lies where there are few rows, so its k-th result is unusually far away. The further that is beyond the k-th
 //! neighbours of the calibration queries, the more effort it gets. Ordinary queries sometimes get more too, so the limits are
-//! chosen to cost them about a tenth.
+//! a compromise with their speed.
 
 use std::sync::{Arc, OnceLock};
 
