@@ -35,14 +35,16 @@ struct Record {
 #[derive(Default)]
 struct Values {
     ascending: Vec<u32>,
+    /// The same without the symbols, some of which may be mere separators.
+    numbers: Vec<u32>,
     /// Whether the cell begins with a number and has more than numbers, as `12 oz` does.
     is_quantity: bool,
 }
 
 impl Values {
     fn agree_with(&self, other: &Self) -> bool {
-        if self.is_quantity || other.is_quantity {
-            return self.ascending == other.ascending;
+        if (self.is_quantity || other.is_quantity) && self.numbers != other.numbers {
+            return false;
         }
         is_subset(&self.ascending, &other.ascending) || is_subset(&other.ascending, &self.ascending)
     }
@@ -106,11 +108,15 @@ impl<'a> Records<'a> {
             return Values::default();
         }
 
-        for_each_value(folded, self.whole_numbers, |number| ascending.push(self.id_of(number)));
+        let mut numbers = Vec::new();
+        for_each_value(folded, self.whole_numbers, |number| numbers.push(self.id_of(number)));
+        numbers.sort_unstable();
+        numbers.dedup();
+        ascending.extend(&numbers);
         ascending.sort_unstable();
         ascending.dedup();
         let begins_with_number = folded.chars().find(|&c| is_alphanumeric(c)).is_some_and(is_numeric);
-        Values { ascending, is_quantity: begins_with_number && !has_only_numbers }
+        Values { ascending, numbers, is_quantity: begins_with_number && !has_only_numbers }
     }
 
     fn fold(&self, cell: &str) -> String {
