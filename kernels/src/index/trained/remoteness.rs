@@ -58,7 +58,8 @@ impl Remoteness {
 
     /// The limits within which the queries of either calibration are ordinary.
     pub(super) fn or(self, other: &Self) -> Self {
-        let (Self::Calibrated(own), Self::Calibrated(others)) = (&self, other) else { return self };
+        let Self::Calibrated(own) = &self else { return self };
+        let Self::Calibrated(others) = other else { return self };
         let widened = |(rank, own): (usize, &[f32; 3])| {
             others.get(rank).map_or(*own, |other| std::array::from_fn(|at| own[at].max(other[at])))
         };
