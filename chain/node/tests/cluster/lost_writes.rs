@@ -16,6 +16,10 @@ fn try_add(cluster: &Cluster, node: usize) -> u16 {
     send(&cluster.nodes[node].http, "POST", "/v1/crdt/visits", &headers, &body.to_string()).0
 }
 
+fn knows_of_removal(cluster: &Cluster, node: usize) -> bool {
+    cluster.nodes[node].said().contains("it has been removed from the cluster")
+}
+
 #[track_caller]
 fn assert_refused_as_damaged(cluster: &mut Cluster, damaged: &Path) {
     let Err(ended) = cluster.try_start(0, &[]) else { panic!("it starts on damaged files") };
@@ -101,7 +105,9 @@ fn a_node_that_missed_its_removal_refuses_crdt_writes() {
     cluster.kill(removed);
     cluster.run(&["cluster", "remove", &id]);
     cluster.start(removed);
-    await_that("the removed node refuses writes", || try_add(&cluster, removed) == 503);
+    // A node that is still starting refuses writes too.
+    await_that("it knows of its removal", || knows_of_removal(&cluster, removed));
+    assert_eq!(try_add(&cluster, removed), 503);
 
     // A member that merely reaches nobody still takes them.
     let (member, other) = ((removed + 1) % 3, (removed + 2) % 3);
@@ -132,7 +138,8 @@ fn two_nodes_that_missed_their_removals_do_not_vouch_for_each_other() {
                 .any(|line| line.contains("connected") && line.contains(&connected))
         });
     }
-    await_that("both refuse writes", || removed.map(|node| try_add(&cluster, node)) == [503; 2]);
+    await_that("both know of their removal", || removed.iter().all(|&node| knows_of_removal(&cluster, node)));
+    assert_eq!(removed.map(|node| try_add(&cluster, node)), [503; 2]);
 }
 
 #[test]

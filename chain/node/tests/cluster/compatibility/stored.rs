@@ -228,14 +228,23 @@ fn an_import_is_compared_with_the_recorded_columns() {
     }
 }
 
-/// Checks that a search of `NAME.index` writes `NAME.csv` again, and returns its warnings.
+/// Checks that a search of `NAME.index` finds what `NAME.csv` has, and returns its warnings.
+///
+/// A few unusual queries get more effort than they did when that was recorded, and may find nearer rows.
 fn repeat_search(fixture: &Fixture, name: &str, queries: &str) -> String {
     // The scalar device would not read the codes.
     let command = format!("search {name}.index {queries} --recall 0.8 --device simd --out found.csv");
     let stderr = fixture.stderr_of(&command.split(' ').collect::<Vec<_>>());
 
     let read = |file: &str| fs::read_to_string(fixture.path().join(file)).unwrap();
-    assert_eq!(read("found.csv"), read(&format!("{name}.csv")));
+    let found = read("found.csv");
+    let recorded = read(&format!("{name}.csv"));
+    assert_eq!(found.lines().count(), recorded.lines().count());
+
+    let cosine = |line: &str| line.rsplit(',').next().unwrap().parse::<f64>().unwrap();
+    let changed = Vec::from_iter(found.lines().zip(recorded.lines()).filter(|(new, old)| new != old));
+    assert!(changed.iter().all(|(new, old)| cosine(new) > cosine(old)), "{changed:?}");
+    assert!(changed.len() <= recorded.lines().count() / 10, "{changed:?}");
     fs::remove_file(fixture.path().join("found.csv")).unwrap();
     stderr
 }
