@@ -4,8 +4,29 @@ use std::ops::Range;
 
 use crate::text::words::{for_each_word, is_alphanumeric, is_numeric};
 
-/// From so many words in a cell on, one more marks a variant. In a shorter name it is often a legal form or a title.
-const MIN_DESCRIPTION_WORDS: usize = 3;
+/// Words that a name may have or lack.
+const OPTIONAL_WORDS: [&str; 20] = [
+    "ag",
+    "and",
+    "bv",
+    "co",
+    "company",
+    "corp",
+    "corporation",
+    "gmbh",
+    "inc",
+    "incorporated",
+    "limited",
+    "llc",
+    "llp",
+    "ltd",
+    "mr",
+    "mrs",
+    "nv",
+    "plc",
+    "pty",
+    "the",
+];
 /// Among shorter words, one letter makes another word: `ham` and `jam`, `XL` and `XXL`.
 const MIN_RESPELT_LETTERS: usize = 4;
 
@@ -45,20 +66,22 @@ impl Words {
         chosen
     }
 
-    /// Whether both rows have a word of their own in one column, or either has in a column of descriptions.
+    /// Whether either row has a word of its own in a column that the other has filled.
     pub(super) fn differ_from(&self, other: &Self) -> bool {
         let unshared = self.unshared_with(other);
         let others_unshared = other.unshared_with(self);
-        let own = columns_of_own_words(&unshared, &others_unshared);
-        let others_own = columns_of_own_words(&others_unshared, &unshared);
+        let own = own_words(&unshared, &others_unshared);
+        let others_own = own_words(&others_unshared, &unshared);
 
-        let has_descriptions = |column: &usize| self.is_description(*column) && other.is_description(*column);
-        own.iter().any(|column| others_own.contains(column))
-            || own.iter().chain(&others_own).any(has_descriptions)
+        let is_replaced = |&(column, _): &(usize, &str)| others_own.iter().any(|other| other.0 == column);
+        let is_added = |&(column, word): &(usize, &str)| {
+            !OPTIONAL_WORDS.contains(&word) && self.fills(column) && other.fills(column)
+        };
+        own.iter().any(is_replaced) || own.iter().chain(&others_own).any(is_added)
     }
 
-    fn is_description(&self, column: usize) -> bool {
-        self.words.iter().filter(|word| word.column == column).count() >= MIN_DESCRIPTION_WORDS
+    fn fills(&self, column: usize) -> bool {
+        self.words.iter().any(|word| word.column == column)
     }
 
     /// The words that the other row has in no cell, however it splits them, each with its column.
@@ -86,9 +109,9 @@ impl Words {
     }
 }
 
-fn columns_of_own_words(words: &[(usize, &str)], others: &[(usize, &str)]) -> Vec<usize> {
-    let is_own = |word: &str| !others.iter().any(|&(_, other)| are_one_word(word, other));
-    words.iter().filter(|(_, word)| is_own(word)).map(|&(column, _)| column).collect()
+fn own_words<'a>(words: &[(usize, &'a str)], others: &[(usize, &str)]) -> Vec<(usize, &'a str)> {
+    let is_own = |&(_, word): &(usize, &str)| !others.iter().any(|&(_, other)| are_one_word(word, other));
+    words.iter().copied().filter(is_own).collect()
 }
 
 /// Whether one word is a misspelling or an abbreviation of the other.
@@ -96,7 +119,8 @@ fn are_one_word(a: &str, b: &str) -> bool {
     let mut words = [a, b].map(|word| (word.chars().count(), word));
     words.sort_unstable();
     let [(short_letters, short), (long_letters, long)] = words;
-    if long_letters < MIN_RESPELT_LETTERS {
+    // Typos seldom change the first letter, whereas `mild` and `wild` differ there.
+    if long_letters < MIN_RESPELT_LETTERS || short.chars().next() != long.chars().next() {
         return false;
     }
     if long_letters - short_letters <= 1 {
@@ -106,9 +130,8 @@ fn are_one_word(a: &str, b: &str) -> bool {
     2 * short_letters <= long_letters && abbreviates(short, long)
 }
 
-/// Whether `long` begins with the first letter of `short`, and has its others in order.
+/// Whether `long` has the letters of `short` in order.
 fn abbreviates(short: &str, long: &str) -> bool {
-    let mut short = short.chars();
     let mut long = long.chars();
-    short.next() == long.next() && short.all(|letter| long.any(|other| other == letter))
+    short.chars().all(|letter| long.any(|other| other == letter))
 }

@@ -31,7 +31,7 @@ struct Record {
     messages: Vec<u32>,
 }
 
-/// The numbers and symbols of a cell.
+/// The numbers of a cell, each as often as it occurs, and its symbols.
 #[derive(Default)]
 struct Values {
     ascending: Vec<u32>,
@@ -111,10 +111,10 @@ impl<'a> Records<'a> {
         let mut numbers = Vec::new();
         for_each_value(folded, self.whole_numbers, |number| numbers.push(self.id_of(number)));
         numbers.sort_unstable();
-        numbers.dedup();
-        ascending.extend(&numbers);
         ascending.sort_unstable();
         ascending.dedup();
+        ascending.extend(&numbers);
+        ascending.sort_unstable();
         let begins_with_number = folded.chars().find(|&c| is_alphanumeric(c)).is_some_and(is_numeric);
         Values { ascending, numbers, is_quantity: begins_with_number && !has_only_numbers }
     }
@@ -161,7 +161,8 @@ fn have_other_words(a: &Record, b: &Record) -> bool {
 }
 
 fn is_subset(some: &[u32], ascending: &[u32]) -> bool {
-    some.iter().all(|value| ascending.binary_search(value).is_ok())
+    let mut rest = ascending.iter();
+    some.iter().all(|value| rest.any(|other| other == value))
 }
 
 fn have_swapped_cells(a: &[u32], b: &[u32]) -> bool {
@@ -205,6 +206,8 @@ mod tests {
             ("BOLOGNA|$3", "BOLOGNA|$4"),
             ("Acme|Bologna, 12 oz", "Acme|Bologna, 16 oz"),
             ("Acme|Drill X100", "Acme|Drill X200"),
+            ("Wrangler 4dr 4X4", "Wrangler 2dr 4X4"),
+            ("Wrangler 4X4", "Wrangler 4X2"),
         ]);
     }
 
@@ -229,6 +232,8 @@ mod tests {
             ("Chestnuts, peeled", "Chestnuts, unpeeled"),
             ("Pork, broiled", "Pork, braised"),
             ("Vitamin A", "Vitamin D"),
+            ("Mild sauce", "Wild sauce"),
+            ("Acme Ltd", "Acme Inc"),
             ("Shirt|XL", "Shirt|XXL"),
             ("Сок яблочный", "Сок томатный"),
             ("Cards and party supplies|Everyday cards", "Cards and party supplies|Everyday party"),
@@ -251,13 +256,17 @@ mod tests {
     }
 
     #[test]
-    fn an_added_word_counts_only_in_a_description() {
+    fn an_added_word_counts_unless_it_is_a_legal_form_or_fills_an_empty_cell() {
         assert_distinct(&[
             ("Ice creams, vanilla", "Ice creams, vanilla, light"),
             ("Ham, chopped, canned", "Ham, chopped, not canned"),
+            ("Cheeseburger", "Double Cheeseburger"),
+            ("Toyota|Corolla", "Toyota|Corolla Hybrid"),
+            ("6\" Turkey Breast", "6\" Turkey Breast & Ham"),
         ]);
         assert_duplicates(&[
             ("Acme Tools", "Acme Tools Ltd"),
+            ("Acme Power Tools", "The Acme Power Tools Company"),
             ("Ada Byron|Kirkby in Ashfield|", "Ada Byron||writer"),
         ]);
     }
