@@ -39,6 +39,8 @@ fn main() -> ExitCode {
 
 fn run(cli: Program) -> Result<(), Failure> {
     if matches!(cli.command, Command::Node(_)) {
+        // They give memory back while a node idles. Some systems have none, and other commands would only pay for their stacks.
+        let _ = tikv_jemalloc_ctl::background_thread::write(true);
         tensor_tools::logging::start_queue()
             .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the log: {error}")))?;
     }
