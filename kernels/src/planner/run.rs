@@ -22,6 +22,9 @@ use crate::types::{
     Answers, Cancellation, Goal, KernelError, Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats,
 };
 
+/// The lists that a thread clamps at a time.
+const CLAMPED_LISTS: usize = 1 << 12;
+
 /// What a kernel returns.
 type Found = (Vec<Vec<Neighbor>>, SearchStats);
 
@@ -177,10 +180,12 @@ impl<'a> SearchJob<'a> {
         Self::answers(shape, plan, found)
     }
 
-    fn answers(shape: &Shape, plan: Plan, found: Found) -> Answers<Neighbor> {
-        let (mut nearest, stats) = found;
-        shape.metric.clamp_lists(&mut nearest);
+    fn answers(shape: &Shape, plan: Plan, mut found: Found) -> Answers<Neighbor> {
+        shape.metric.clamp_lists(&mut found.0);
+        Self::with_stats(shape, plan, found)
+    }
 
+    fn with_stats(shape: &Shape, plan: Plan, (nearest, stats): Found) -> Answers<Neighbor> {
         let queries_by = |method| if method == plan.method { shape.queries as u64 } else { 0 };
         let SearchStats { pairs, returned, .. } = SearchStats::of(shape.rows, &nearest);
         let stats = SearchStats {
@@ -301,9 +306,13 @@ impl<'a> SearchJob<'a> {
     }
 
     fn by_tree(&self, tree: &kd_tree::Tree, shape: &Shape, plan: Plan) -> Answers<Neighbor> {
-        let found =
-            self.context.on_threads(plan.time, |threads| self.tree_search(tree, threads).run(self.queries));
-        Self::answers(shape, plan, found)
+        let found = self.context.on_threads(plan.time, |threads| {
+            let (mut nearest, stats) = self.tree_search(tree, threads).run(self.queries);
+            // The lists are scattered in memory, so merely reading them takes a good part of such a fast search.
+            map_tasks(threads, nearest.chunks_mut(CLAMPED_LISTS), |lists| shape.metric.clamp_lists(lists));
+            (nearest, stats)
+        });
+        Self::with_stats(shape, plan, found)
     }
 
     fn tree_search<'t>(&'t self, tree: &'t kd_tree::Tree, threads: usize) -> TreeSearch<'t> {

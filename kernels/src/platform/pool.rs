@@ -27,6 +27,14 @@ pub(crate) fn map_tasks<T: Send, R: Send>(
     slots.into_iter().filter_map(|slot| slot.into_inner().unwrap_or_else(PoisonError::into_inner).1).collect()
 }
 
+/// The threads of the caller's pool, for [`map_tasks`] on so many cheap values. It is 1 outside a pool, and for few values.
+pub(crate) fn threads_for(values: usize) -> usize {
+    const MIN_SHARED_VALUES: usize = 1 << 20;
+
+    let is_shared = values >= MIN_SHARED_VALUES && rayon::current_thread_index().is_some();
+    if is_shared { rayon::current_num_threads() } else { 1 }
+}
+
 /// Not generic, so that rayon's splitter is compiled once and not for each kind of task.
 fn for_each_index(count: usize, work: &(dyn Fn(usize) + Sync)) {
     (0..count).into_par_iter().with_max_len(1).for_each(work);

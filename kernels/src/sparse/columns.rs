@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use rayon::prelude::*;
 
+use crate::platform::pool::threads_for;
 use crate::types::SparseBatch;
 use crate::types::helpers::buckets::Buckets;
 
@@ -42,7 +43,11 @@ impl Columns {
 
     /// The same where the dimension is not known.
     pub(crate) fn of_entries(indices: &[u32]) -> Self {
-        let last = indices.par_chunks(TASK_ENTRIES).filter_map(|part| part.iter().copied().max()).max();
+        let greatest = |part: &[u32]| part.iter().copied().max();
+        let last = match threads_for(indices.len()) {
+            1 => greatest(indices),
+            _ => indices.par_chunks(TASK_ENTRIES).filter_map(greatest).max(),
+        };
         Self::new(last.map_or(0, |last| last + 1), indices)
     }
 
@@ -91,16 +96,26 @@ impl Columns {
 
     /// How often each column occurs, by its number.
     pub(crate) fn count_on_all_threads(&self, indices: &[u32]) -> Vec<u32> {
-        // Each part has a table of its own, which should not be larger than the part.
-        let part_len =
-            indices.len().div_ceil(rayon::current_num_threads()).max(self.count()).max(TASK_ENTRIES);
-        let parts = indices.par_chunks(part_len).map(|part| self.counts(&self.of(part)));
-        let add = |a: Vec<u32>, b: Vec<u32>| a.into_iter().zip(b).map(|(a, b)| a + b).collect();
-        parts.reduce_with(add).unwrap_or_else(|| self.counts(&[]))
+        self.add_parts(indices, &|part| self.counts_in_part(&self.of(part)))
     }
 
     /// How often each number occurs.
     pub(crate) fn counts(&self, numbers: &[u32]) -> Vec<u32> {
+        match threads_for(numbers.len()) {
+            1 => self.counts_in_part(numbers),
+            _ => self.add_parts(numbers, &|part| self.counts_in_part(part)),
+        }
+    }
+
+    fn add_parts(&self, entries: &[u32], counts: &(dyn Fn(&[u32]) -> Vec<u32> + Sync)) -> Vec<u32> {
+        // Each part has a table of its own, which should not be larger than the part.
+        let part_len =
+            entries.len().div_ceil(rayon::current_num_threads()).max(self.count()).max(TASK_ENTRIES);
+        let add = |a: Vec<u32>, b: Vec<u32>| a.into_iter().zip(b).map(|(a, b)| a + b).collect();
+        entries.par_chunks(part_len).map(counts).reduce_with(add).unwrap_or_else(|| counts(&[]))
+    }
+
+    fn counts_in_part(&self, numbers: &[u32]) -> Vec<u32> {
         let mut counts = vec![0; self.count()];
         for &number in numbers {
             if let Some(count) = counts.get_mut(number as usize) {

@@ -56,7 +56,7 @@ pub use dense::byte_view::ByteView;
 pub use dense::cosine_rows::CosineRows;
 pub use dense::dense_rows::DenseRows;
 pub use dense::dense_view::DenseView;
-pub(crate) use dense::dense_view::check_dense;
+pub(crate) use dense::dense_view::{check_dense, check_shape};
 pub use dense::float_slice::FloatSlice;
 pub use dense::half_view::{HalfKind, HalfRows, HalfView};
 pub(crate) use dense::int8_mapping::{Mapping, scale_of};
@@ -73,7 +73,9 @@ pub use error::KernelError;
 pub(crate) use helpers::device_cache::Residence;
 pub use helpers::equal_rows::EqualRows;
 pub use helpers::row_hash::RowHash;
-pub(crate) use helpers::validate::{check_finite, check_indices, check_sparse_values, first_position};
+pub(crate) use helpers::validate::{
+    check_finite, check_indices, check_on, check_sparse_values, first_position,
+};
 pub use joins::dense_pairs::DensePairs;
 pub use joins::pairs::{Pairs, ScoredPair, Similarity};
 pub use joins::sparse_join::{

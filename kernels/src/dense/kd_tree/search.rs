@@ -1,7 +1,7 @@
 //! Searches a tree: sorts the queries into batches of nearby ones, and shares those among the threads.
 
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::distances::Sums;
 use super::points::write_point;
@@ -51,16 +51,19 @@ impl<'a> TreeSearch<'a> {
             return self.answer(&mut self.worker(), queries, &order);
         }
 
-        let found = self.map_batches(&order, |worker, batch| self.answer(worker, queries, batch));
-        let mut answers = vec![Vec::new(); queries.rows()];
-        let mut total = SearchStats::default();
-        for (batch, (lists, stats)) in order.chunks(self.batch_len(order.len())).zip(found) {
+        // The queries of a batch are scattered, so each thread puts its own lists in their places.
+        let answers = vec![OnceLock::new(); queries.rows()];
+        let of_batches = self.map_batches(&order, |worker, batch| {
+            let (lists, stats) = self.answer(worker, queries, batch);
             for (&query, list) in batch.iter().zip(lists) {
-                answers[query as usize] = list;
+                answers[query as usize].get_or_init(|| list);
             }
-            total += stats;
-        }
-        (answers, total)
+            stats
+        });
+
+        let mut total = SearchStats::default();
+        of_batches.into_iter().for_each(|stats| total += stats);
+        (answers.into_iter().map(|list| list.into_inner().unwrap_or_default()).collect(), total)
     }
 
     /// The lists of a batch. They are empty once the call is cancelled.

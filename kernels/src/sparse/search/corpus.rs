@@ -1,6 +1,7 @@
 //! A sparse corpus, with the indexes that its searches build lazily.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -8,12 +9,16 @@ use super::accumulator::Accumulator;
 use super::lists::InvertedLists;
 use super::sweep::{SweepIndex, SweepSums};
 use crate::exact::SparseRefiner;
+use crate::platform::pool::{map_tasks, threads_for};
 use crate::sparse::buffer_pool::BufferPool;
 use crate::sparse::columns::Vocabulary;
 use crate::sparse::max_row_len;
 use crate::sparse::sets::Planes;
 use crate::types::sparse::sparse_score::{Row, magnitude};
 use crate::types::{Cancellation, KernelError, SparseBatch, SparseMetric};
+
+/// Rows that a thread reads at a time.
+const TASK_ROWS: usize = 1 << 12;
 
 /// Sparse rows prepared for search by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
 ///
@@ -75,9 +80,22 @@ impl<'a> SparseCorpus<'a> {
 
     /// Whether any value is negative.
     pub(super) fn is_signed(&self) -> bool {
-        *self
-            .is_signed
-            .get_or_init(|| self.rows.values().iter().fold(false, |any, &value| any | (value < 0.0)))
+        if let Some(&is_signed) = self.is_signed.get() {
+            return is_signed;
+        }
+        let starts = self.rows.indptr();
+        let of_tasks = self.map_rows(|rows| {
+            let values = &self.rows.values()[starts[rows.start]..starts[rows.end]];
+            values.iter().fold(false, |any, &value| any | (value < 0.0))
+        });
+        *self.is_signed.get_or_init(|| of_tasks.contains(&true))
+    }
+
+    /// The result for each run of rows. As with [`get_or_build`], the caller must hold no lock.
+    fn map_rows<R: Send>(&self, work: impl Fn(Range<usize>) -> R + Sync) -> Vec<R> {
+        let rows = self.rows.rows();
+        let tasks = (0..rows).step_by(TASK_ROWS).map(|first| first..rows.min(first + TASK_ROWS));
+        map_tasks(threads_for(self.rows.nnz()), tasks, work)
     }
 
     /// Whether every shared column lowers a score, as for a query that was negated to find the least similar rows.
@@ -88,10 +106,12 @@ impl<'a> SparseCorpus<'a> {
     }
 
     pub(super) fn norms(&self) -> &Norms {
-        self.norms.get_or_init(|| {
-            let of_rows: Vec<_> = (0..self.rows.rows()).map(|row| magnitude(self.rows.row(row).1)).collect();
-            Norms { greatest: of_rows.iter().copied().fold(0.0, f64::max), of_rows }
-        })
+        if let Some(norms) = self.norms.get() {
+            return norms;
+        }
+        let of_rows =
+            self.map_rows(|rows| Vec::from_iter(rows.map(|row| magnitude(self.rows.row(row).1)))).concat();
+        self.norms.get_or_init(|| Norms { greatest: of_rows.iter().copied().fold(0.0, f64::max), of_rows })
     }
 
     /// All rows in exact order of norm, ties by the lower row.

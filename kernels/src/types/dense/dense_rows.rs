@@ -1,7 +1,7 @@
 //! Dense f32 rows, owned and checked once.
 
 use crate::platform::aligned::AlignedBuf;
-use crate::types::{DenseView, KernelError, check_dense};
+use crate::types::{DenseView, KernelError, check_finite, check_on, check_shape};
 
 /// An owned `rows × dim` matrix of finite f32, row-major, in an aligned buffer.
 ///
@@ -26,7 +26,19 @@ impl DenseRows {
     /// # Errors
     /// Whatever [`DenseView::new`] refuses.
     pub fn new(values: AlignedBuf<f32>, rows: usize, dim: usize) -> Result<Self, KernelError> {
-        check_dense(&values, rows, dim)?;
+        Self::checked_on(1, values, rows, dim)
+    }
+
+    /// The same on the threads of the caller's pool.
+    #[doc(hidden)]
+    pub fn checked_on(
+        threads: usize,
+        values: AlignedBuf<f32>,
+        rows: usize,
+        dim: usize,
+    ) -> Result<Self, KernelError> {
+        check_shape(&values, rows, dim)?;
+        check_on(threads, &values, check_finite)?;
         Ok(Self { values, rows, dim })
     }
 

@@ -98,11 +98,17 @@ impl<'a> DenseView<'a> {
 
 /// Checks that `data` are `rows × dim` contiguous finite values within every limit.
 pub(crate) fn check_dense(data: &[f32], rows: usize, dim: usize) -> Result<(), KernelError> {
+    check_shape(data, rows, dim)?;
+    check_finite(data)
+}
+
+/// The same for any values.
+pub(crate) fn check_shape(data: &[f32], rows: usize, dim: usize) -> Result<(), KernelError> {
     let expected = checked_len(rows, dim, dim)?;
     if data.len() != expected {
         return Err(KernelError::LengthMismatch { what: "data", got: data.len(), expected });
     }
-    check_finite(data)
+    Ok(())
 }
 
 /// Elements that `rows` rows of `dim` at `stride` reach over, with every limit checked.

@@ -95,6 +95,17 @@ impl EqualRows {
         Ok(equal)
     }
 
+    /// As [`on_this_thread`](Self::on_this_thread), on the threads of the caller's pool.
+    pub fn on_threads(
+        threads: usize,
+        rows: usize,
+        hash: &(dyn Fn(usize) -> RowHash + Sync),
+        are_equal: &(dyn Fn(usize, usize) -> bool + Sync),
+    ) -> Self {
+        let equal = Self::by(rows, hash, are_equal, threads, Cancellation::NONE);
+        equal.unwrap_or_else(|_| unreachable!("nothing can cancel it"))
+    }
+
     /// Groups up to `u32::MAX` rows of any kind, without a pool. Equal rows must have the same hash.
     pub fn on_this_thread(
         rows: usize,

@@ -1,6 +1,10 @@
 //! The checks of indices and values that constructors share.
 
+use crate::platform::pool::map_tasks;
 use crate::types::KernelError;
+
+/// The values that a thread checks at a time.
+const CHECKED_VALUES: usize = 1 << 18;
 
 /// Checks one row of strictly ascending indices below `dim`; `start` counts the indices of the rows before it.
 pub(crate) fn check_indices(indices: &[u32], dim: u32, start: usize) -> Result<(), KernelError> {
@@ -26,6 +30,18 @@ pub(crate) fn check_finite(values: &[f32]) -> Result<(), KernelError> {
         Some(position) => Err(KernelError::NonFinite { position }),
         None => Ok(()),
     }
+}
+
+/// Applies a `check` of single values. With several threads, the caller is in their pool.
+pub(crate) fn check_on(
+    threads: usize,
+    values: &[f32],
+    check: fn(&[f32]) -> Result<(), KernelError>,
+) -> Result<(), KernelError> {
+    let all_pass = threads > 1
+        && !map_tasks(threads, values.chunks(CHECKED_VALUES), |part| check(part).is_ok()).contains(&false);
+    // Only a check of all values names the right position.
+    if all_pass { Ok(()) } else { check(values) }
 }
 
 /// The position of the first value that `is_bad`, looked for as fast as memory delivers where there is

@@ -2,7 +2,11 @@
 
 use std::borrow::Cow;
 
-use crate::types::{KernelError, SparseVec, check_finite, check_indices, check_sparse_values};
+use crate::platform::pool::map_tasks;
+use crate::types::{KernelError, SparseVec, check_finite, check_indices, check_on, check_sparse_values};
+
+/// The rows that a thread checks at a time.
+const CHECKED_ROWS: usize = 1 << 12;
 
 /// A batch of sparse rows of one dimension in compressed sparse row (CSR) form.
 ///
@@ -37,7 +41,7 @@ impl<'a> SparseBatch<'a> {
         indices: &'a [u32],
         values: &'a [f32],
     ) -> Result<Self, KernelError> {
-        Self::check(dim, Cow::Borrowed(indptr), Cow::Borrowed(indices), Cow::Borrowed(values))
+        Self::check(1, dim, Cow::Borrowed(indptr), Cow::Borrowed(indices), Cow::Borrowed(values))
     }
 
     /// A batch that owns its CSR arrays.
@@ -50,7 +54,19 @@ impl<'a> SparseBatch<'a> {
         indices: Vec<u32>,
         values: Vec<f32>,
     ) -> Result<SparseBatch<'static>, KernelError> {
-        SparseBatch::check(dim, Cow::Owned(indptr), Cow::Owned(indices), Cow::Owned(values))
+        Self::checked_on(1, dim, indptr, indices, values)
+    }
+
+    /// The same on the threads of the caller's pool.
+    #[doc(hidden)]
+    pub fn checked_on(
+        threads: usize,
+        dim: u32,
+        indptr: Vec<usize>,
+        indices: Vec<u32>,
+        values: Vec<f32>,
+    ) -> Result<SparseBatch<'static>, KernelError> {
+        SparseBatch::check(threads, dim, Cow::Owned(indptr), Cow::Owned(indices), Cow::Owned(values))
     }
 
     /// A batch from CSR arrays that need not be canonical, as SciPy and scikit-learn produce them.
@@ -116,6 +132,7 @@ impl<'a> SparseBatch<'a> {
     }
 
     fn check(
+        threads: usize,
         dim: u32,
         indptr: Cow<'a, [usize]>,
         indices: Cow<'a, [u32]>,
@@ -129,10 +146,17 @@ impl<'a> SparseBatch<'a> {
             });
         }
         check_row_pointers(&indptr, indices.len())?;
-        for row in indptr.windows(2) {
-            check_indices(&indices[row[0]..row[1]], dim, row[0])?;
+        let check_rows = |ends: &[usize]| {
+            ends.windows(2).try_for_each(|row| check_indices(&indices[row[0]..row[1]], dim, row[0]))
+        };
+        if threads == 1 {
+            check_rows(&indptr)?;
+        } else {
+            let starts = (0..indptr.len()).step_by(CHECKED_ROWS);
+            let tasks = starts.map(|first| &indptr[first..indptr.len().min(first + CHECKED_ROWS + 1)]);
+            map_tasks(threads, tasks, check_rows).into_iter().collect::<Result<(), _>>()?;
         }
-        check_sparse_values(&values)?;
+        check_on(threads, &values, check_sparse_values)?;
         Ok(Self { dim, indptr, indices, values })
     }
 
@@ -308,5 +332,30 @@ mod tests {
             SparseBatch::from_rows(2, [&other]),
             Err(KernelError::DimensionMismatch { got: 3, expected: 2 })
         );
+    }
+
+    #[test]
+    fn threads_name_the_fault_that_one_thread_names() {
+        let rows = 3 * CHECKED_ROWS;
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+        for row in [0, CHECKED_ROWS - 1, CHECKED_ROWS, rows - 1] {
+            for (index, value) in [(5, 1.0), (0, 0.0), (0, f32::NAN)] {
+                let mut indices = vec![0; rows];
+                let mut values = vec![1.0; rows];
+                indices[row] = index;
+                values[row] = value;
+                let error = |threads| {
+                    let batch = SparseBatch::checked_on(
+                        threads,
+                        1,
+                        (0..=rows).collect(),
+                        indices.clone(),
+                        values.clone(),
+                    );
+                    batch.unwrap_err().to_string()
+                };
+                assert_eq!(pool.install(|| error(2)), error(1));
+            }
+        }
     }
 }

@@ -41,9 +41,7 @@ impl<'a> Survey<'a> {
         let triangle = right.is_none();
         let right = right.unwrap_or(left);
 
-        // Indices below u32::MAX; an empty batch has no greatest one.
-        let dim = right.indices.iter().max().map_or(0, |max| max + 1);
-        let columns = Columns::new(dim, right.indices);
+        let columns = Columns::of_entries(right.indices);
         let right_columns = columns.of(right.indices);
         let left_columns = if triangle { right_columns.clone() } else { columns.of(left.indices) };
 
