@@ -3,7 +3,7 @@
 //! A crowd is flooded from one of its rows. A run of the rows that were reached is compared with those that were not,
 //! and the run is then done, since all its other partners are in its group already. So no two reached rows are compared.
 
-use super::found::spread_sample;
+use super::halving::spread_sample;
 use super::joiner::{Joiner, Link};
 
 /// Fewer rows have too few pairs to repay any further join.

@@ -9,7 +9,8 @@
 
 use std::cmp::Reverse;
 
-use super::found::{Duplicates, spread_sample};
+use super::found::Duplicates;
+use super::halving::spread_sample;
 use super::joiner::Joiner;
 
 /// A row with more partners than this is in a crowd.

@@ -2,8 +2,7 @@
 
 use std::io;
 
-use xxhash_rust::xxh3::xxh3_64;
-
+use super::halving::should_halve;
 use super::joiner::Joiner;
 use super::score::score;
 use crate::memory::check_memory;
@@ -15,10 +14,6 @@ use crate::tasks::rows::{Block, RowsView};
 /// Two of each set of equal rows are compared, so that the kernel also decides whether they are a pair: zero rows are
 /// none by cosine.
 const COMPARED_COPIES: usize = 2;
-/// So many rows are joined at once, however many pairs they have.
-const SMALL_BLOCK: usize = if cfg!(test) { 4 } else { 256 };
-/// With about this many pairs for each row, listing them costs more than preparing the rows for two joins.
-const CROWDED_PAIRS_PER_ROW: usize = if cfg!(test) { 1 } else { 32 };
 /// The share of a block's work that goes to comparing its older rows with the others.
 const OLDER_SHARE: f64 = 0.5;
 
@@ -153,7 +148,7 @@ impl Duplicates {
     /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs
     /// abound, the first half is thinned out first, and only what is left of it is compared with the second half.
     fn thin_out<J: Joiner>(&mut self, joiner: &mut J, some: &[u32], share: f64) -> Result<(), J::Error> {
-        if some.len() <= SMALL_BLOCK || !is_crowded(joiner, some)? {
+        if !should_halve(joiner, some, self.rows())? {
             return joiner.pairs_among(share, some, None, &mut |left, right, score| {
                 self.drop_later(left, right, score)
             });
@@ -337,18 +332,4 @@ impl Duplicates {
         }
         report
     }
-}
-
-/// Estimates from a sample whether the rows have many pairs. With an exact join, the answer decides only the time.
-fn is_crowded<J: Joiner>(joiner: &mut J, some: &[u32]) -> Result<bool, J::Error> {
-    let mut pairs = 0;
-    joiner.pairs_among(0.0, &spread_sample(some, some.len().isqrt()), None, &mut |_, _, _| pairs += 1)?;
-    // Each pair of the sample stands for as many pairs as there are rows.
-    Ok(pairs >= CROWDED_PAIRS_PER_ROW)
-}
-
-/// One row from each stretch of so many, at an offset that no period in the file follows.
-pub(super) fn spread_sample(rows: &[u32], stretch: usize) -> Vec<u32> {
-    let pick = |rows: &[u32]| rows[(xxh3_64(&rows[0].to_le_bytes()) % rows.len() as u64) as usize];
-    rows.chunks(stretch).map(pick).collect()
 }

@@ -1,6 +1,7 @@
 //! The task of finding duplicates: the rows to drop, or the groups that pairs connect.
 //!
-//! `found` decides which rows must be compared, and what follows from their pairs; `crowds` spares an approximate join
+//! `found` decides which rows must be compared, and what follows from their pairs. `halving` limits the pairs of a
+//! join, `crowds` spares an approximate join
 //! the worst of them, and `chained_crowds` does so for chains. The pairs come from a `joiner`, which gives the kernels a
 //! copy of some rows, or batches of them from a store: the `local_store`, or one on Dask.
 //!
@@ -14,6 +15,7 @@ mod conditional;
 mod crowds;
 mod equal;
 mod found;
+mod halving;
 mod joiner;
 mod local_store;
 mod score;
