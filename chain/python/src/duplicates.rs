@@ -5,7 +5,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use tensor_datasets::TextTable;
 use tensor_datasets::files::Preference;
-use tensor_datasets::tasks::report::{Criterion, LABEL_CHARS, older_label};
+use tensor_datasets::tasks::report::{Criterion, label, older_label};
 use tensor_datasets::tasks::{self, Block, Duplicates, PairOptions, Precedence, RowsView};
 use tensor_tools::resources::limits_of_mapped;
 
@@ -76,7 +76,7 @@ impl Choice<'_> {
 
 /// A row as a report shows it.
 pub(crate) fn row_label(row: usize, text: Option<&PyBackedStr>) -> String {
-    format!("row {row}{}", text.map(|text| format!(": {text:.LABEL_CHARS$}")).unwrap_or_default())
+    label(row, None, text.map_or("", |text| text))
 }
 
 /// A [`Removed`] without the GIL.

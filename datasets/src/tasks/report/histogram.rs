@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use tensor_kernels::SparseMetric;
 
+use super::labels::shortened_beside;
 use super::page::{bar, escape, section};
 use crate::tasks::metric::RowMetric;
 
@@ -123,7 +124,9 @@ impl Histogram {
             let mut shown = band.examples.clone();
             shown.sort_by(|a, b| (b.score * self.width.signum()).total_cmp(&(a.score * self.width.signum())));
             let line = |Example { rows, score, .. }: &Example| {
-                let [left, right] = [0, 1].map(|side| escape(&label(side, rows[side])));
+                let labels = [0, 1].map(|side| label(side, rows[side]));
+                let [left, right] =
+                    [0, 1].map(|side| escape(&shortened_beside(&labels[side], &labels[1 - side])));
                 format!(
                     "<tr><td>{score:.0$}</td><td dir=\"auto\">{left}</td><td dir=\"auto\">{right}</td></tr>\n",
                     digits + 1

@@ -1,5 +1,7 @@
 //! A report as one HTML file that loads nothing and runs nothing, in light and dark.
 
+use super::shortened;
+
 /// A whole document. `body` is HTML.
 #[must_use]
 pub fn page(title: &str, body: &str) -> String {
@@ -40,14 +42,14 @@ pub fn facts(facts: &[(&str, String)]) -> String {
     format!("<section><dl>\n{}</dl></section>\n", facts.iter().map(fact).collect::<String>())
 }
 
-/// A table of texts, which are no HTML.
+/// A table of texts, which are no HTML and are [`shortened`].
 #[must_use]
 pub fn table<const N: usize>(headings: [&str; N], lines: impl Iterator<Item = [String; N]>) -> String {
     let head = headings.map(|heading| format!("<th>{}</th>", escape(heading))).concat();
     let line = |cells: [String; N]| {
         format!(
             "<tr>{}</tr>\n",
-            cells.map(|cell| format!("<td dir=\"auto\">{}</td>", escape(&cell))).concat()
+            cells.map(|cell| format!("<td dir=\"auto\">{}</td>", escape(&shortened(&cell)))).concat()
         )
     };
     format!("<table><tr>{head}</tr>\n{}</table>", lines.map(line).collect::<String>())

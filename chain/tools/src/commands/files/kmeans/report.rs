@@ -5,6 +5,7 @@ use std::fmt::Write;
 
 use tensor_datasets::tasks::RowsView;
 use tensor_datasets::tasks::report::page::{bar, escape, facts, page, section};
+use tensor_datasets::tasks::report::shortened;
 use tensor_kernels::Metric;
 
 use crate::commands::files::input::Input;
@@ -56,7 +57,9 @@ impl Clusters<'_> {
             rows.insert(rows.partition_point(|&other| self.distances[other] <= self.distances[row]), row);
             rows.truncate(TYPICAL_ROWS);
         }
-        let labels = self.labels.read(order.iter().flat_map(|&cluster| typical[cluster].iter().copied()))?;
+        let mut labels =
+            self.labels.read(order.iter().flat_map(|&cluster| typical[cluster].iter().copied()))?;
+        labels.values_mut().for_each(|label| *label = shortened(label));
         let line = |&cluster: &usize| {
             let (size, name) =
                 (self.sizes[cluster], escape(self.names.get(cluster).map_or("", String::as_str)));
