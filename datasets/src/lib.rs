@@ -21,7 +21,7 @@ mod text;
 mod workers;
 
 #[doc(hidden)]
-pub use memory::{FreeMemory, describe_shortage, random_access_warning};
+pub use memory::{FreeMemory, affordable_threads, describe_shortage, random_access_warning};
 pub use samples::{
     BadDate, BadSha256, CACHE_ENV, Cache, CacheError, Client, Dataset, Date, ECB_FX_ZIP, EcbFx, EcbFxError,
     Format, Name, OpenError, Package, PackageFile, Provenance, Rate, Sha256, Source, SourcesError, State,
@@ -33,3 +33,5 @@ pub use text::{
     warnings as text_warnings,
 };
 pub use text::{ENGLISH_STOP_WORDS, ShingleOptions, TermOptions, Terms, TextRows, shingles, tfidf};
+#[doc(hidden)]
+pub use workers::list_with_pages;

@@ -4,12 +4,15 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use tensor_kernels::Threads;
 use tensor_kernels::internal::working_memory::AvailableMemory;
 
 /// Smaller allocations are not checked.
 pub(crate) const SMALL: u64 = 1 << 20;
 /// Left free for decoding and for the error message.
 const HEADROOM: u64 = 32 << 20;
+/// The stack of a thread, which counts against a `ulimit`.
+const STACK_BYTES: u64 = 2 << 20;
 
 /// Whether `bytes` more can be allocated and used. Ask before a large allocation, whose failure ends the process.
 ///
@@ -54,6 +57,14 @@ impl FreeMemory {
             deficit: HEADROOM.saturating_sub(own),
         }
     }
+}
+
+/// As many of the `threads` as half of the free memory allows, if each holds so many `bytes`. One always runs.
+#[doc(hidden)]
+#[must_use]
+pub fn affordable_threads(threads: Threads, bytes: u64) -> Threads {
+    let affordable = FreeMemory::now().own / 2 / (bytes + STACK_BYTES);
+    Threads::from_count(affordable.clamp(1, threads.count() as u64) as usize)
 }
 
 /// A warning before a method that reads mapped rows of so many bytes at random, if the page cache cannot hold them.

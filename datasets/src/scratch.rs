@@ -96,13 +96,18 @@ struct Cursor<'a> {
 
 impl Read for Cursor<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        #[cfg(unix)]
-        let count = std::os::unix::fs::FileExt::read_at(self.file, bytes, self.offset)?;
-        #[cfg(windows)]
-        let count = std::os::windows::fs::FileExt::seek_read(self.file, bytes, self.offset)?;
-        self.offset += count as u64;
-        Ok(count)
+        read_at(self.file, bytes, &mut self.offset)
     }
+}
+
+/// Reads from an offset and advances that, whatever other threads do with the file.
+pub(crate) fn read_at(file: &File, bytes: &mut [u8], offset: &mut u64) -> io::Result<usize> {
+    #[cfg(unix)]
+    let count = std::os::unix::fs::FileExt::read_at(file, bytes, *offset)?;
+    #[cfg(windows)]
+    let count = std::os::windows::fs::FileExt::seek_read(file, bytes, *offset)?;
+    *offset += count as u64;
+    Ok(count)
 }
 
 impl Write for Cursor<'_> {

@@ -1,5 +1,8 @@
 //! The threads of one step that prepares rows.
 
+use std::collections::VecDeque;
+use std::sync::mpsc;
+
 use rayon::prelude::*;
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use tensor_kernels::Threads;
@@ -29,13 +32,20 @@ impl Workers {
     }
 
     /// At most `threads`, for tasks that each take long.
-    #[cfg(feature = "parquet")]
     pub(crate) fn for_long_tasks(threads: Threads, tasks: usize) -> Self {
         Self::new(threads, tasks.saturating_mul(MIN_TASKS_PER_THREAD))
     }
 
     pub(crate) fn count(&self) -> usize {
         self.0.as_ref().map_or(1, ThreadPool::current_num_threads)
+    }
+
+    /// Runs a kernel's function that takes the number of threads, and expects to be in their pool.
+    pub(crate) fn run<R: Send>(&self, work: impl FnOnce(usize) -> R + Send) -> R {
+        match &self.0 {
+            Some(pool) => pool.install(|| work(pool.current_num_threads())),
+            None => work(1),
+        }
     }
 
     /// The result of each task, in order.
@@ -47,6 +57,34 @@ impl Workers {
         let Some(pool) = &self.0 else { return tasks.into_iter().map(work).collect() };
         let tasks = Vec::from_iter(tasks);
         pool.install(|| tasks.into_par_iter().with_max_len(1).map(&work).collect())
+    }
+
+    /// Has the threads do the `work`, while the caller makes further tasks and `take`s the results in order. Each thread
+    /// has one task, and one more result may wait.
+    pub(crate) fn map_in_order<T: Send, R: Send, E>(
+        &self,
+        tasks: impl IntoIterator<Item = T>,
+        work: impl Fn(T) -> R + Sync,
+        mut take: impl FnMut(R) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Some(pool) = &self.0 else { return tasks.into_iter().map(work).try_for_each(take) };
+        let work = &work;
+        pool.in_place_scope_fifo(|scope| {
+            let mut tasks = tasks.into_iter().fuse();
+            let mut started = VecDeque::new();
+            loop {
+                for task in tasks.by_ref().take(self.count() + 1 - started.len()) {
+                    let (sender, receiver) = mpsc::sync_channel(1);
+                    scope.spawn_fifo(move |_| drop(sender.send(work(task))));
+                    started.push_back(receiver);
+                }
+                // Only a panic leaves a task without a result, and the scope passes that on.
+                let Some(Ok(result)) = started.pop_front().map(|receiver| receiver.recv()) else {
+                    return Ok(());
+                };
+                take(result)?;
+            }
+        })
     }
 
     pub(crate) fn sort<T: Ord + Send>(&self, list: &mut [T]) {
@@ -73,6 +111,20 @@ impl Workers {
     }
 }
 
+/// An empty list with room for so many elements, whose pages the threads have touched. One thread fills it faster then.
+#[must_use]
+pub fn list_with_pages<T: Copy + Default + Send>(capacity: usize, threads: Threads) -> Vec<T> {
+    const TASK_ELEMENTS: usize = 1 << 16;
+
+    let mut list = Vec::with_capacity(capacity);
+    let workers = Workers::new(threads, capacity / TASK_ELEMENTS);
+    if workers.count() > 1 {
+        workers.grow(&mut list, capacity);
+        list.clear();
+    }
+    list
+}
+
 /// Cuts the part of one task off the front of a slice.
 pub(crate) fn take_front<'a, T>(rest: &mut &'a mut [T], count: usize) -> &'a mut [T] {
     let (front, back) = std::mem::take(rest).split_at_mut(count);
@@ -83,6 +135,20 @@ pub(crate) fn take_front<'a, T>(rest: &mut &'a mut [T], count: usize) -> &'a mut
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn results_are_taken_in_order_until_one_is_refused() {
+        for threads in [1, 3] {
+            let mut taken = Vec::new();
+            let take = |square| {
+                taken.push(square);
+                if square < 400 { Ok(()) } else { Err(square) }
+            };
+            let workers = Workers::for_long_tasks(Threads::from_count(threads), threads);
+            assert_eq!(workers.map_in_order(0.., |task| task * task, take), Err(400));
+            assert_eq!(taken, Vec::from_iter((0..=20).map(|task| task * task)));
+        }
+    }
 
     #[test]
     fn threads_are_limited_by_the_caller_and_by_the_work() {

@@ -8,8 +8,7 @@ use pyo3::exceptions::PyMemoryError;
 use tensor_datasets::tasks::{Frontend, RowMetric};
 use tensor_kernels::RecallTarget;
 
-use crate::error::{Error, Result};
-use crate::memory::check_results;
+use crate::error::Error;
 use crate::recall_hint;
 
 pub(crate) struct PythonFrontend;
@@ -31,10 +30,6 @@ impl Frontend for PythonFrontend {
             return PyErr::from(error).into();
         }
         scratch_error(&error)
-    }
-
-    fn check_results(&self, count: usize) -> Result<()> {
-        check_results(count)
     }
 
     fn suggest_recall(&self, target: RecallTarget) {

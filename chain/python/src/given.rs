@@ -8,7 +8,6 @@ use tensor_datasets::tasks;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::frontend::too_large;
-use crate::memory::check_results;
 use crate::rows::PyRows;
 use crate::search::{Lists, PyLists};
 
@@ -83,15 +82,8 @@ impl GivenIndex {
         let work = (queries.count * queries.dim).saturating_mul(self.0.rows());
         let lists = engine.run_any(py, work, |kernels| {
             let mut lists = Lists::with_capacity(queries.count, 0);
-            let mut results = 0_usize;
             self.0.search::<Error>(kernels, queries.table()?.view(), k, threshold, &mut |_, found| {
-                let before = results;
-                results += found.len();
-                if results.leading_zeros() < before.leading_zeros() {
-                    check_results(results)?;
-                }
-                lists.push(found.iter().map(|neighbor| (neighbor.row.into(), neighbor.score)));
-                Ok(())
+                lists.push(found.iter().map(|neighbor| (neighbor.row.into(), neighbor.score)))
             })?;
             Ok((lists, None))
         })?;

@@ -39,19 +39,19 @@ pub(crate) fn join<'py>(
         let mut found = Vec::new();
         let outcome =
             tasks::pairs(kernels, &PythonFrontend, tables, &options, &mut |pairs| append(&mut found, pairs))?;
-        Ok(((by_left_row(&found, left.count), outcome.recall), outcome.info))
+        Ok(((by_left_row(&found, left.count)?, outcome.recall), outcome.info))
     })?;
     Ok((lists.into_arrays(py), report.map(PyReport::from)))
 }
 
-fn by_left_row(mut pairs: &[ScoredPair], rows: usize) -> Lists {
+fn by_left_row(mut pairs: &[ScoredPair], rows: usize) -> Result<Lists> {
     let mut lists = Lists::with_capacity(rows, pairs.len());
     for row in 0..rows {
         let (own, later) = pairs.split_at(pairs.iter().take_while(|pair| pair.left as usize == row).count());
-        lists.push(own.iter().map(|pair| (pair.right.into(), pair.score)));
+        lists.push(own.iter().map(|pair| (pair.right.into(), pair.score)))?;
         pairs = later;
     }
-    lists
+    Ok(lists)
 }
 
 /// The score of every dense left row with every right row, row-major.

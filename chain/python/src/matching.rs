@@ -122,8 +122,8 @@ fn best_pairs(
     let mut found = Vec::new();
     let outcome = tasks::search(kernels, &PythonFrontend, tables, &options, &mut |query, neighbors| {
         let left = query as u32;
-        found.extend(neighbors.iter().map(|near| ScoredPair { left, right: near.row, score: near.score }));
-        Ok(())
+        let pairs = neighbors.iter().map(|near| ScoredPair { left, right: near.row, score: near.score });
+        append(&mut found, &Vec::from_iter(pairs))
     })?;
     Ok((found, outcome))
 }

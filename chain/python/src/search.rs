@@ -1,6 +1,5 @@
 //! Top-k and range search in dense rows, sparse rows or bits.
 
-use std::cell::RefCell;
 use std::ops::Range;
 use std::time::Instant;
 
@@ -8,9 +7,10 @@ use numpy::ndarray::Array2;
 use numpy::{IntoPyArray, PyArray1, PyArray2};
 use pyo3::prelude::*;
 use tensor_datasets::files::WideView;
+use tensor_datasets::list_with_pages;
 use tensor_datasets::tasks::{self, Batches, FEW_QUERIES, RecallReport, SearchOptions, Tables, WhyExact};
 use tensor_kernels::searching::ExactReason;
-use tensor_kernels::{Hit, KernelError, Kernels, Neighbor, Run, RunInfo};
+use tensor_kernels::{Hit, KernelError, Kernels, Neighbor, Run, RunInfo, Threads};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -40,19 +40,20 @@ impl Lists {
         Self { offsets, ids: Vec::with_capacity(results), scores: Vec::with_capacity(results) }
     }
 
-    fn reserve(&mut self, results: usize) {
-        self.ids.reserve(results);
-        self.scores.reserve(results);
+    fn push_found(&mut self, list: &[impl Found]) -> Result<()> {
+        self.push(list.iter().map(Found::id_and_score))
     }
 
-    fn push_found(&mut self, list: &[impl Found]) {
-        self.push(list.iter().map(Found::id_and_score));
-    }
-
-    pub(crate) fn push(&mut self, list: impl Iterator<Item = (u64, f64)> + Clone) {
+    /// Checks the memory before the lists grow.
+    pub(crate) fn push(&mut self, list: impl ExactSizeIterator<Item = (u64, f64)> + Clone) -> Result<()> {
+        let needed = self.ids.len() + list.len();
+        if needed > self.ids.capacity() {
+            check_results(needed)?;
+        }
         self.ids.extend(list.clone().map(|(id, _)| id.cast_signed()));
         self.scores.extend(list.map(|(_, score)| score));
         self.offsets.push((self.ids.len() as u64).cast_signed());
+        Ok(())
     }
 
     /// All lists have the same length.
@@ -93,31 +94,25 @@ fn batches(queries: usize, rows: usize, k: Option<usize>) -> Batches {
     batches
 }
 
-/// Searches an index of so many `rows` in batches, so that memory is checked before the results outgrow it.
+/// Searches an index of so many `rows` in batches, each with its own `k`, so that no result outgrows memory.
 pub(crate) fn in_batches(
     kernels: &Kernels,
     queries: usize,
     rows: usize,
     k: Option<usize>,
-    mut search: impl FnMut(&Kernels, Range<usize>) -> Result<Run<Vec<Vec<Hit>>>>,
+    mut search: impl FnMut(&Kernels, Range<usize>, Option<usize>) -> Result<Run<Vec<Vec<Hit>>>>,
 ) -> Result<(Lists, Option<RunInfo>)> {
     let start = Instant::now();
-    let lists = RefCell::new(Lists::with_capacity(queries, 0));
+    let mut lists = Lists::with_capacity(queries, 0);
     let mut info = None;
 
-    let search_batch = |kernels: &Kernels, batch: Range<usize>, _| {
-        let mut lists = lists.borrow_mut();
-        check_results(lists.ids.len())?;
-        let run = search(kernels, batch)?;
+    let search_batch = |kernels: &Kernels, batch: Range<usize>, cap| {
+        let run = search(kernels, batch, cap)?;
         info = Some(run.info);
-        lists.reserve(run.value.iter().map(Vec::len).sum());
         Ok(run.value)
     };
-    batches(queries, rows, k).for_each_query(kernels, search_batch, |_, hits| {
-        lists.borrow_mut().push_found(&hits);
-        Ok::<_, Error>(())
-    })?;
-    Ok((lists.into_inner(), info.map(|info| RunInfo { elapsed: start.elapsed(), ..info })))
+    batches(queries, rows, k).for_each_query(kernels, search_batch, |_, hits| lists.push_found(&hits))?;
+    Ok((lists, info.map(|info| RunInfo { elapsed: start.elapsed(), ..info })))
 }
 
 /// For each query the `k` nearest rows among those within `threshold`. Without `queries`, each row gets its nearest other
@@ -148,7 +143,7 @@ pub(crate) fn search<'py>(
             && let Some(run) = search_unchecked(kernels, corpus, queries, &options)?
         {
             let mut lists = Lists::with_capacity(queries.count, run.value.iter().map(Vec::len).sum());
-            run.value.iter().for_each(|neighbors| lists.push_found(neighbors));
+            run.value.iter().try_for_each(|neighbors| lists.push_found(neighbors))?;
             let report = RecallReport::Exact {
                 reason: WhyExact::Kernel(ExactReason::FewQueries),
                 rows: queries.count,
@@ -164,10 +159,9 @@ pub(crate) fn search<'py>(
             blocks: None,
         };
 
-        let mut lists = lists_for(queries.unwrap_or(corpus).count, corpus.count, &options);
+        let mut lists = lists_for(kernels, queries.unwrap_or(corpus).count, corpus.count, &options);
         let outcome = tasks::search(kernels, &PythonFrontend, tables, &options, &mut |_, neighbors| {
-            lists.push_found(&neighbors);
-            Ok(())
+            lists.push_found(&neighbors)
         })?;
         Ok(((lists, outcome.recall), outcome.info))
     })?;
@@ -175,10 +169,16 @@ pub(crate) fn search<'py>(
 }
 
 /// Empty lists with room for the results, if their number is known and they fit in memory.
-fn lists_for(queries: usize, rows: usize, options: &SearchOptions) -> Lists {
+fn lists_for(kernels: &Kernels, queries: usize, rows: usize, options: &SearchOptions) -> Lists {
     let most = queries.saturating_mul(options.k.unwrap_or(rows).min(rows));
     let is_known = options.threshold.is_none() && check_results(most).is_ok();
-    Lists::with_capacity(queries, if is_known { most } else { 0 })
+    let results = if is_known { most } else { 0 };
+    let threads = Threads::from_count(kernels.threads());
+    Lists {
+        ids: list_with_pages(results, threads),
+        scores: list_with_pages(results, threads),
+        ..Lists::with_capacity(queries, 0)
+    }
 }
 
 /// A shortcut for a few queries in an array of floats; `None` for any other search.

@@ -78,7 +78,7 @@ impl TextIndex {
         let queries = cells.len() / width;
 
         let lists = engine.run_any(py, self.query_work.saturating_mul(queries), |kernels| {
-            in_batches(kernels, queries, self.index.len(), k, |kernels, batch| {
+            in_batches(kernels, queries, self.index.len(), k, |kernels, batch, k| {
                 let cells = &cells[batch.start * width..batch.end * width];
                 let rows = self.vectorizer.transform(cells, engine.threads()).map_err(terms_error)?;
                 let mut run = self.index.search(kernels, &rows, self.metric, k, Some(threshold))?;

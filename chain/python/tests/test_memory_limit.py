@@ -1,4 +1,4 @@
-"""Under a limit on its address space, k-means finishes or raises, and never ends the interpreter."""
+"""Under a limit on its address space, a call finishes or raises, and never ends the interpreter."""
 
 import os
 import re
@@ -75,3 +75,40 @@ def test_a_refusal_at_any_step_names_the_whole_need_and_what_is_available():
     assert len({need for need, _ in amounts}) == 1, output
     assert all(int(available) < int(need) for need, available in amounts), output
     assert output.splitlines()[-1] == "fits"
+
+
+GROWING_SCRIPT = """
+import resource, sys
+import numpy as np
+import tensorchain as tc
+
+rows = np.random.default_rng(0).random((6_000, 8), np.float32)
+queries = np.vstack([-rows[:2_000], rows])  # only the last ones find anything
+index = tc.Index(8)
+index.add(rows)
+call = eval("lambda: " + sys.argv[1])
+tc.search(rows, rows[:100], 1, threads=1)
+used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+for mib in (60, 130, 250):
+    resource.setrlimit(resource.RLIMIT_AS, (used + (mib << 20), resource.RLIM_INFINITY))
+    try:
+        call()
+    except MemoryError:
+        print("refused")
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's limit on the address space")
+@pytest.mark.parametrize(
+    "call",
+    [
+        "index.range_search(queries, 0.1, threads=1)",
+        "tc.range_search(rows, queries, 0.1, threads=1)",
+        "tc.pairs(queries, rows, threshold=0.1, threads=1)",
+    ],
+)
+def test_a_result_that_outgrows_memory_late_is_refused(call):
+    environment = {**os.environ, "MALLOC_ARENA_MAX": "1"}
+    command = [sys.executable, "-c", GROWING_SCRIPT, call]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout.split()) == (0, ["refused"] * 3), done.stderr

@@ -180,12 +180,12 @@ def test_too_little_memory_is_refused_from_the_footers():
 
 @on_linux
 @pytest.mark.slow
-@pytest.mark.parametrize("threads", [2, 7])
-def test_the_memory_that_a_refusal_asks_for_suffices_and_so_does_more(threads):
-    # The allocator of the node's program takes more addresses if it may.
-    tools = Path(program()).with_name("tensor-tools")
+@pytest.mark.parametrize("threads", [1, 2, 16])
+@pytest.mark.parametrize("name", ["tensor-tools", "tensorchain"])
+def test_the_memory_that_a_refusal_asks_for_suffices_and_so_does_more(name, threads):
+    tools = Path(program()).with_name(name)
     if not tools.exists():
-        pytest.skip("SKIPPED: tensor-tools is not built")
+        pytest.skip(f"SKIPPED: {name} is not built")
     write_shards("in", with_crowd(embeddings(28_000, 256)), 3)
 
     def within(kibibytes):
@@ -196,6 +196,23 @@ def test_the_memory_that_a_refusal_asks_for_suffices_and_so_does_more(threads):
     for more in (1, 30, 60):
         done = within(50_000 + 1024 * (lacking + more))
         assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("output", ["o.parquet", "o.csv", "o.jsonl"])
+def test_threads_change_no_byte_of_a_large_result(output):
+    rows = np.random.default_rng(0).normal(size=(4_000, 3)).astype(np.float32)
+    ids = [f"{row:0200}" for row in range(len(rows))]
+    pq.write_table(pa.table({"id": ids, "v": as_lists(rows)}), "in.parquet")
+
+    def written(threads):
+        done = run("search", "in.parquet", "--id-column=id", "-k=6", f"--threads={threads}", f"--out={output}")
+        assert done.returncode == 0, done.stderr
+        return Path(output).read_bytes()
+
+    assert written(1) == written(3)
+    if output == "o.parquet":
+        assert pq.read_metadata(output).num_row_groups > 2
+        assert pq.read_table(output)["row_id"].to_pylist() == [ids[row] for row in tc.search(rows, k=6)[0].ravel()]
 
 
 @on_linux

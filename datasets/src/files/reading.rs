@@ -6,7 +6,7 @@ use tensor_kernels::{Control, Threads};
 
 use super::ReadOptions;
 
-/// How [`load_with`](super::load_with) reads a column of vectors from Parquet.
+/// How [`load_with`](super::load_with) reads a column of vectors from Parquet, and how a table is copied.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Reading {

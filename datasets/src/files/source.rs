@@ -173,6 +173,12 @@ impl Source {
         Ok(file)
     }
 
+    /// Whether each call of [`open`](Self::open) gives a position of its own.
+    #[cfg(feature = "parquet")]
+    pub(crate) const fn can_be_shared(&self) -> bool {
+        self.handle.is_none()
+    }
+
     /// The same source for one reader, and a handle whose position shows how far that has come.
     pub(crate) fn held_open(&self) -> io::Result<(Self, Arc<File>)> {
         let file = Arc::new(self.open()?);

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use tensor_kernels::Threads;
+
 use super::cells::gaps::{Gaps, Placeholders};
 use super::cells::id_spelling::Respelling;
 use super::cells::row_text::{clear_if_missing, has_unknown, join, split};
@@ -35,6 +37,9 @@ pub struct TextOptions {
     /// Keep the spaces around the cells of CSV and around lines.
     #[doc(hidden)]
     pub keeps_spaces: bool,
+    /// The most threads that decode Parquet.
+    #[doc(hidden)]
+    pub threads: Threads,
 }
 
 impl TextOptions {
@@ -171,6 +176,9 @@ impl Texts {
     /// Calls `change` with the column and the text of each cell.
     fn rewrite_cells(&mut self, change: impl Fn(usize, &mut String)) {
         let width = self.width();
+        if self.cell_lengths.is_empty() {
+            return self.texts.iter_mut().for_each(|text| change(0, text));
+        }
         let mut rows_of_lengths = self.cell_lengths.chunks_mut(width);
         let mut cells = Vec::new();
         for text in &mut self.texts {
@@ -290,7 +298,7 @@ fn append(
 
     let Texts { texts, ids, warnings, gaps, types, has_nested, cell_lengths, .. } = found;
     let mut cells = Vec::new();
-    part.scan(&names, &wanted, purpose, warnings, &mut |fields| {
+    part.scan_on(options.threads, (&names, &wanted), purpose, warnings, &mut |fields| {
         let (fields, id_fields) = fields.split_at_mut(columns.len());
         let is_unknown = has_unknown(fields);
         for (column, (field, &at)) in fields.iter_mut().zip(&columns).enumerate() {

@@ -26,11 +26,6 @@ pub trait Frontend {
         Ok(())
     }
 
-    /// May end a search that has found so many neighbours, and goes on. For a front end that keeps them all.
-    fn check_results(&self, _count: usize) -> Result<(), Self::Error> {
-        Ok(())
-    }
-
     /// Called before exact work that this target could make faster.
     fn suggest_recall(&self, _target: RecallTarget) {}
 

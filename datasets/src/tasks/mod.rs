@@ -37,6 +37,7 @@ mod outliers;
 mod pace;
 mod pairs;
 mod precedence;
+mod quantization;
 mod recall;
 pub mod report;
 mod rows;
@@ -70,6 +71,7 @@ pub use outliers::{DEFAULT_OUTLIER_NEIGHBORS, OutlierOptions, Outliers, outliers
 pub use pace::Pace;
 pub use pairs::{Links, PairOptions, pairs};
 pub use precedence::Precedence;
+pub use quantization::{largest_error, restored_row};
 pub use recall::{RecallReport, WhyExact};
 pub use rows::{Block, RowsView, Tables, UnmatchedKeys, blocks, select_sparse};
 pub use sample::{Sample, SampleOptions, SampledRow, sample};

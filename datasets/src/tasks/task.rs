@@ -75,10 +75,6 @@ pub(super) struct Task<'a, F> {
     pub(super) shows_details: bool,
     pub(super) threads: Threads,
     outcome: Outcome,
-    /// The neighbours that searches have found.
-    results: usize,
-    /// The `results` when the front end last checked them.
-    checked_results: usize,
 }
 
 impl<'a, F: Frontend> Task<'a, F> {
@@ -88,8 +84,6 @@ impl<'a, F: Frontend> Task<'a, F> {
             shows_details: frontend.shows_details(),
             threads: Threads::from_count(kernels.threads()),
             outcome: Outcome { recall: has_recall_target.then(RecallReport::default), ..Outcome::default() },
-            results: 0,
-            checked_results: 0,
         }
     }
 
@@ -133,19 +127,6 @@ impl<'a, F: Frontend> Task<'a, F> {
 
     pub(super) fn record_recall(&mut self, report: RecallReport) {
         self.outcome.recall.get_or_insert_default().merge(report);
-    }
-
-    pub(super) const fn count_results(&mut self, count: usize) {
-        self.results += count;
-    }
-
-    /// Lets the front end check its memory whenever the results have doubled.
-    pub(super) fn check_results(&mut self) -> Result<(), F::Error> {
-        if self.results > 2 * self.checked_results {
-            self.checked_results = self.results;
-            self.frontend.check_results(self.results)?;
-        }
-        Ok(())
     }
 
     /// Rows for a sparse kernel, if there is memory for its work. Dense rows are copied without their zeros.

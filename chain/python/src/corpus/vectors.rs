@@ -77,7 +77,7 @@ impl Vectors {
                 numbered[0].write_shards(&|row| stays[row], folder, control).map_err(failed)?
             }
             (Some(Output::File(out)), Some(table)) => {
-                out.write_table(table, &stays, control).map_err(unwritable)?
+                out.write_table(table, &stays, &corpus.reading(control)).map_err(unwritable)?
             }
             (Some(Output::File(_)), None) => {
                 return Err(failed(CorpusError::Usage("the input is no table".to_owned())));

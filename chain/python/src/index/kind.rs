@@ -154,8 +154,9 @@ impl Kind {
 
         match self {
             Self::Dense(index) => {
-                let query = request.query()?;
-                in_batches(kernels, queries.count, rows, k, |kernels, range| {
+                let mut query = request.query()?;
+                in_batches(kernels, queries.count, rows, k, |kernels, range, k| {
+                    query.k = k;
                     let Run { value, info } =
                         index.query(kernels, queries.searchable_part(range)?, &query)?;
                     *probing = value.probing;
@@ -167,7 +168,7 @@ impl Kind {
                 let metric = metric.parse().map_err(Error::value)?;
                 let threshold = threshold.map(str::parse).transpose()?;
                 let all = queries.bits()?;
-                in_batches(kernels, queries.count, rows, k, |kernels, range| {
+                in_batches(kernels, queries.count, rows, k, |kernels, range, k| {
                     Ok(index.search(
                         kernels,
                         all.slice(range),
@@ -183,7 +184,7 @@ impl Kind {
                 let all = queries.sparse()?;
                 let threshold = threshold.map(str::parse).transpose()?;
                 let allows = among.map(Among::predicate);
-                in_batches(kernels, queries.count, rows, k, |kernels, range| {
+                in_batches(kernels, queries.count, rows, k, |kernels, range, k| {
                     let indptr = &all.indptr()[range.start..=range.end];
                     let span = indptr[0]..indptr[range.len()];
                     let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();

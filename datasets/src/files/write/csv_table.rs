@@ -2,14 +2,17 @@
 
 use std::fmt::{self, Write as _};
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 
 use super::record::{Cell, Column, ColumnType};
+use super::table::FillPiece;
 use crate::files::Heading;
 use crate::files::cells::marks::Mark;
+use crate::workers::Workers;
 
-pub(super) struct CsvTable {
-    writer: csv::Writer<File>,
+pub(super) struct CsvTable<W: Write = File> {
+    writer: csv::Writer<W>,
+    delimiter: u8,
     /// Reused for every formatted field.
     field: String,
 }
@@ -21,8 +24,7 @@ impl CsvTable {
         columns: &[Column],
         headings: &[Heading],
     ) -> io::Result<Self> {
-        let writer = csv::WriterBuilder::new().delimiter(delimiter).from_writer(file);
-        let mut table = Self { writer, field: String::new() };
+        let mut table = Self::without_header(file, delimiter);
         for Column { name, kind } in columns {
             match *kind {
                 ColumnType::Vector(dim) => {
@@ -34,6 +36,30 @@ impl CsvTable {
         headings.iter().try_for_each(|heading| table.text(&heading.name))?;
         table.end_row()?;
         Ok(table)
+    }
+
+    pub(super) fn pieces(
+        &mut self,
+        workers: &Workers,
+        count: usize,
+        headings: &[Heading],
+        fill: &FillPiece<'_>,
+    ) -> io::Result<()> {
+        self.flush()?;
+        let delimiter = self.delimiter;
+        let encode = |piece| -> io::Result<Vec<u8>> {
+            let mut table = CsvTable::without_header(Vec::new(), delimiter);
+            fill(piece, &mut |cells, fields| table.row(cells, headings, fields))?;
+            table.writer.into_inner().map_err(csv::IntoInnerError::into_error)
+        };
+        workers.map_in_order(0..count, encode, |text| self.writer.get_ref().write_all(&text?))
+    }
+}
+
+impl<W: Write> CsvTable<W> {
+    fn without_header(out: W, delimiter: u8) -> Self {
+        let writer = csv::WriterBuilder::new().delimiter(delimiter).from_writer(out);
+        Self { writer, delimiter, field: String::new() }
     }
 
     pub(super) fn row(

@@ -3,16 +3,20 @@
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Write};
 
-use tensor_kernels::{DenseView, Int8Mode, Int8Rows};
+use tensor_kernels::{DenseView, Int8Mode, Int8Rows, Threads};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
 use super::format::FileFormat;
 use super::record::{Cell, Column, ColumnType};
-use super::table::TableWriter;
+use super::table::{PIECE_BYTES, TableWriter};
 use crate::files::rows::npy_header::Header;
 use crate::files::write::zip_output::{ZipOutput, write_zip};
 use crate::files::{Heading, write_npy};
+use crate::memory::affordable_threads;
+
+/// The most memory that the text of a value takes while it grows, for each of its bytes.
+const TEXT_GROWTH: u64 = 8;
 
 /// Writes a matrix of f32.
 ///
@@ -22,6 +26,18 @@ use crate::files::{Heading, write_npy};
 /// # Errors
 /// An I/O error, or a number of ids other than the number of rows.
 pub fn write_matrix(
+    file: File,
+    format: FileFormat,
+    rows: DenseView<'_>,
+    ids: Option<&[String]>,
+) -> io::Result<()> {
+    write_matrix_on(Threads::default(), file, format, rows, ids)
+}
+
+/// [`write_matrix`] on at most so many threads.
+#[doc(hidden)]
+pub fn write_matrix_on(
+    threads: Threads,
     file: File,
     format: FileFormat,
     rows: DenseView<'_>,
@@ -45,12 +61,17 @@ pub fn write_matrix(
             let vector = Column::new("vector", ColumnType::Vector(rows.dim()));
             let columns: Vec<_> = id.into_iter().chain([vector]).collect();
             let mut table = TableWriter::new(file, format, &columns)?;
-            for (row, vector) in rows.iter().map(Cell::Vector).enumerate() {
-                match ids {
-                    Some(ids) => table.row(&[Cell::Text(&ids[row]), vector])?,
-                    None => table.row(&[vector])?,
-                }
-            }
+            let piece_rows = PIECE_BYTES.div_ceil(rows.dim() * size_of::<f32>());
+            let threads = affordable_threads(threads, TEXT_GROWTH * PIECE_BYTES as u64);
+            table.write_pieces(threads, rows.rows().div_ceil(piece_rows), &|piece, take| {
+                (piece * piece_rows..rows.rows()).take(piece_rows).try_for_each(|row| {
+                    let vector = Cell::Vector(rows.row(row));
+                    match ids {
+                        Some(ids) => take(&[Cell::Text(&ids[row]), vector], &[]),
+                        None => take(&[vector], &[]),
+                    }
+                })
+            })?;
             table.finish()
         }
     }
@@ -124,7 +145,7 @@ pub fn write_int8_around(
 ) -> io::Result<()> {
     check_ids(ids, rows.rows())?;
     Archive::write(file, ids, |archive| {
-        let codes = rows.codes().iter().map(|code| code.to_le_bytes());
+        let codes = [bytemuck::cast_slice::<_, u8>(rows.codes())].into_iter();
         let name = if centre.is_some() { CENTRED_CODES } else { CODES };
         archive.array(name, "|i1", &[rows.rows(), rows.dim()], codes)?;
         if let Some(centre) = centre {
@@ -165,12 +186,12 @@ impl Archive<'_> {
         })
     }
 
-    fn array<const N: usize>(
+    fn array(
         &mut self,
         name: &str,
         dtype: &str,
         shape: &[usize],
-        values: impl Iterator<Item = [u8; N]>,
+        values: impl Iterator<Item = impl AsRef<[u8]>>,
     ) -> io::Result<()> {
         // Like NumPy, always use ZIP64, so that an array may exceed 4 GiB.
         let options =
@@ -180,7 +201,7 @@ impl Archive<'_> {
         let shape: Vec<u64> = shape.iter().map(|&length| length as u64).collect();
         Header::write(&mut entry, dtype, &shape)?;
         for value in values {
-            entry.write_all(&value)?;
+            entry.write_all(value.as_ref())?;
         }
         entry.flush()
     }

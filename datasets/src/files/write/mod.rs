@@ -27,6 +27,8 @@ mod parquet_categories;
 #[cfg(feature = "parquet")]
 mod parquet_fields;
 #[cfg(feature = "parquet")]
+mod parquet_group;
+#[cfg(feature = "parquet")]
 mod parquet_table;
 mod record;
 mod table;
@@ -37,7 +39,7 @@ pub(super) mod zip_output;
 pub use csv_table::looks_like_formula;
 pub use format::FileFormat;
 pub(crate) use matrix::{CENTRE, CENTRED_CODES, CODES};
-pub use matrix::{write_int8, write_int8_around, write_matrix, write_wide_matrix};
+pub use matrix::{write_int8, write_int8_around, write_matrix, write_matrix_on, write_wide_matrix};
 #[cfg(feature = "parquet")]
 pub(super) use parquet_arrays::{
     ArrayColumn, ArrayTable, ArrayType, array_bytes, float_bytes_in_list, rebuilt_type,
@@ -45,6 +47,8 @@ pub(super) use parquet_arrays::{
 #[cfg(feature = "parquet")]
 pub(super) use parquet_categories::Categories;
 #[cfg(feature = "parquet")]
+pub(super) use parquet_group::{EncodedGroup, FileWriter, GroupEncoder};
+#[cfg(feature = "parquet")]
 pub(super) use parquet_table::io_error as parquet_io_error;
 pub use record::{Cell, Column, ColumnType, Record};
-pub use table::TableWriter;
+pub use table::{PIECE_BYTES, TableWriter, TakeRow};

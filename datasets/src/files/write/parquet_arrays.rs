@@ -1,7 +1,7 @@
 //! Parquet columns from Arrow arrays, which keep their types and their nesting.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use ::parquet::arrow::arrow_writer::{ArrowRowGroupWriterFactory, compute_leaves};
@@ -9,7 +9,7 @@ use ::parquet::arrow::{ArrowSchemaConverter, add_encoded_arrow_schema_to_metadat
 use ::parquet::basic::{Compression, LogicalType, Repetition, Type as Physical};
 use ::parquet::errors::Result;
 use ::parquet::file::metadata::KeyValue;
-use ::parquet::file::properties::{EnabledStatistics, WriterProperties};
+use ::parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 use ::parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use ::parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 use arrow_array::cast::AsArray;
@@ -69,7 +69,7 @@ impl ArrayType {
         &self,
         arrays: &[ArrayRef],
         codec: Compression,
-        group: &mut SerializedRowGroupWriter<'_, File>,
+        group: &mut SerializedRowGroupWriter<'_, impl Write + Send>,
     ) -> Result<()> {
         let root = root_type(vec![self.stored.clone()])?;
         let columns = SchemaDescriptor::new(root.clone());
@@ -104,14 +104,20 @@ impl ArrayType {
 }
 
 fn properties(schema: &SchemaDescriptor, codec: Compression) -> WriterProperties {
-    let mut properties = WriterProperties::builder().set_compression(codec);
-    // Neither a dictionary nor the least and the greatest component of embeddings helps a reader.
+    plain_embeddings(WriterProperties::builder().set_compression(codec), schema).build()
+}
+
+/// Neither a dictionary nor the least and the greatest component of embeddings helps a reader.
+pub(super) fn plain_embeddings(
+    mut properties: WriterPropertiesBuilder,
+    schema: &SchemaDescriptor,
+) -> WriterPropertiesBuilder {
     for column in schema.columns().iter().filter(|column| float_bytes_in_list(column).is_some()) {
         properties = properties
             .set_column_dictionary_enabled(column.path().clone(), false)
             .set_column_statistics_enabled(column.path().clone(), EnabledStatistics::None);
     }
-    properties.build()
+    properties
 }
 
 /// The size of a value, if the column holds lists of floats.
@@ -214,7 +220,7 @@ impl ArrayColumn {
         (batch, row - self.starts[batch])
     }
 
-    pub(super) fn average_row_bytes(&self) -> usize {
+    pub(crate) fn average_row_bytes(&self) -> usize {
         self.bytes / self.rows.max(1)
     }
 

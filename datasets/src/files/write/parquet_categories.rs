@@ -3,7 +3,7 @@
 //! Readers take their order from the column's dictionary. The library fills a dictionary in the order in which the
 //! values appear, so the pages of such a column are made here. They are small, and are not compressed.
 
-use std::fs::File;
+use std::io::Write;
 
 use ::parquet::basic::{Compression, Encoding};
 use ::parquet::column::page::{CompressedPage, Page, PageWriter};
@@ -55,7 +55,7 @@ impl Categories {
     pub(crate) fn write(
         self,
         column: ColumnDescPtr,
-        group: &mut SerializedRowGroupWriter<'_, File>,
+        group: &mut SerializedRowGroupWriter<'_, impl Write + Send>,
     ) -> Result<()> {
         let data_pages: Vec<Page> = self
             .rows

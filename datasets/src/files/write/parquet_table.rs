@@ -1,7 +1,7 @@
-//! Parquet output: buffers one row group at a time.
+//! Parquet output: buffers one row group at a time, or one on each thread.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use ::parquet::arrow::{add_encoded_arrow_schema_to_metadata, parquet_to_arrow_schema};
@@ -10,17 +10,20 @@ use ::parquet::data_type::{DoubleType, FloatType, Int64Type};
 use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::KeyValue;
 use ::parquet::file::properties::WriterProperties;
-use ::parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
+use ::parquet::file::writer::{SerializedColumnWriter, SerializedRowGroupWriter};
 use ::parquet::schema::parser::parse_message_type;
 use ::parquet::schema::types::{SchemaDescriptor, TypePtr};
 use arrow_schema::Schema;
 
-use super::parquet_arrays::{ArrayColumn, ArrayType, root_type};
+use super::parquet_arrays::{ArrayColumn, ArrayType, plain_embeddings, root_type};
 use super::parquet_fields;
+use super::parquet_group::{FileWriter, GroupEncoder};
 use super::record::{Cell, Column, ColumnType};
+use super::table::FillPiece;
 use super::text_buffer::TextBuffer;
 use crate::files::cells::field::{Heading, Type};
 use crate::memory::check_memory;
+use crate::workers::Workers;
 
 /// The most that the library allocates to write a column, beside its pages.
 const BYTES_PER_COLUMN: u64 = 4 << 10;
@@ -34,12 +37,19 @@ const NUMBER_DICTIONARY_BYTES: usize = 64 << 10;
 pub(crate) type KeptArrays = (usize, Arc<ArrayColumn>);
 
 pub(super) struct ParquetTable {
-    writer: SerializedFileWriter<File>,
+    writer: FileWriter,
+    encoder: GroupEncoder,
+    group: RowGroup,
+}
+
+/// Rows that are not encoded yet.
+struct RowGroup {
     columns: Vec<Values>,
-    buffered_bytes: usize,
+    bytes: usize,
 }
 
 /// Where the values of a column come from.
+#[derive(Clone)]
 enum Values {
     Buffer(Buffer),
     /// They are taken from the input when the row group is written.
@@ -51,6 +61,7 @@ enum Values {
 }
 
 /// The values of one column in the current row group.
+#[derive(Clone)]
 enum Buffer {
     Integer(Vec<i64>),
     Float(Vec<f64>),
@@ -93,12 +104,12 @@ impl ParquetTable {
         }
 
         let root = root_type(fields)?;
-        let mut properties = properties(own);
+        let mut properties = properties(own, &root);
         if arrays.iter().any(Option::is_some) {
             add_encoded_arrow_schema_to_metadata(&declared_schema(&root, &columns)?, &mut properties);
         }
-        let writer = SerializedFileWriter::new(file, root, Arc::new(properties))?;
-        Ok(Self { writer, columns, buffered_bytes: 0 })
+        let encoder = GroupEncoder::new(root, Arc::new(properties));
+        Ok(Self { writer: encoder.start_file(file)?, encoder, group: RowGroup { columns, bytes: 0 } })
     }
 
     pub(super) fn set_property(&mut self, name: &str, value: &str) {
@@ -106,33 +117,61 @@ impl ParquetTable {
     }
 
     pub(super) fn row(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
+        self.group.push(cells, fields);
+        if self.group.bytes >= ROW_GROUP_BYTES {
+            self.end_row_group().map_err(io_error)?;
+        }
+        Ok(())
+    }
+
+    /// Each piece becomes a row group.
+    pub(super) fn pieces(&mut self, workers: &Workers, count: usize, fill: &FillPiece<'_>) -> io::Result<()> {
+        self.end_row_group().map_err(io_error)?;
+        let Self { writer, encoder, group: empty } = self;
+        let encode = |piece| {
+            let mut group = RowGroup { columns: empty.columns.clone(), bytes: 0 };
+            fill(piece, &mut |cells, fields| {
+                group.push(cells, fields);
+                Ok(())
+            })?;
+            encoder.encode(|out| group.write(out)).map_err(io_error)
+        };
+        workers.map_in_order(0..count, encode, |encoded| encoded?.append_to(writer).map_err(io_error))
+    }
+
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        self.end_row_group().map_err(io_error)?;
+        self.writer.close().map(drop).map_err(io_error)
+    }
+
+    fn end_row_group(&mut self) -> Result<(), ParquetError> {
+        if self.group.bytes > 0 {
+            let mut out = self.writer.next_row_group()?;
+            self.group.write(&mut out)?;
+            out.close()?;
+            self.group.clear();
+        }
+        Ok(())
+    }
+}
+
+impl RowGroup {
+    fn push(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) {
         for (column, cell) in self.columns.iter_mut().zip(cells) {
             if let Values::Buffer(buffer) = column {
-                self.buffered_bytes += buffer.push(*cell);
+                self.bytes += buffer.push(*cell);
             }
         }
         for (column, field) in self.columns[cells.len()..].iter_mut().zip(fields) {
-            self.buffered_bytes += match column {
+            self.bytes += match column {
                 Values::Buffer(Buffer::Fields(_, values)) => values.push(*field),
                 Values::Buffer(_) => 0,
                 Values::Arrays { input, .. } => input.average_row_bytes(),
             };
         }
-        if self.buffered_bytes >= ROW_GROUP_BYTES {
-            self.write_row_group().map_err(io_error)?;
-        }
-        Ok(())
     }
 
-    pub(super) fn finish(mut self) -> io::Result<()> {
-        if self.buffered_bytes > 0 {
-            self.write_row_group().map_err(io_error)?;
-        }
-        self.writer.close().map(drop).map_err(io_error)
-    }
-
-    fn write_row_group(&mut self) -> Result<(), ParquetError> {
-        let mut group = self.writer.next_row_group()?;
+    fn write(&self, group: &mut SerializedRowGroupWriter<'_, impl Write + Send>) -> Result<(), ParquetError> {
         let mismatch = || ParquetError::General("the columns do not match the schema".to_owned());
         for column in &self.columns {
             match column {
@@ -145,18 +184,20 @@ impl ParquetTable {
                     let Some(Values::Buffer(Buffer::Integer(rows))) = self.columns.get(*numbers) else {
                         return Err(mismatch());
                     };
-                    kind.write(&input.take(rows)?, Compression::SNAPPY, &mut group)?;
+                    kind.write(&input.take(rows)?, Compression::SNAPPY, group)?;
                 }
             }
         }
+        Ok(())
+    }
 
+    fn clear(&mut self) {
         for column in &mut self.columns {
             if let Values::Buffer(buffer) = column {
                 buffer.clear();
             }
         }
-        self.buffered_bytes = 0;
-        group.close().map(drop)
+        self.bytes = 0;
     }
 }
 
@@ -232,8 +273,9 @@ impl Buffer {
     }
 }
 
-fn properties(columns: &[Column]) -> WriterProperties {
-    let mut builder = WriterProperties::builder().set_compression(Compression::SNAPPY);
+fn properties(columns: &[Column], root: &TypePtr) -> WriterProperties {
+    let builder = WriterProperties::builder().set_compression(Compression::SNAPPY);
+    let mut builder = plain_embeddings(builder, &SchemaDescriptor::new(root.clone()));
     for column in columns {
         if matches!(column.kind, ColumnType::Integer | ColumnType::Float) {
             builder =

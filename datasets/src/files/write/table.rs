@@ -4,6 +4,8 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Write};
 
+use tensor_kernels::Threads;
+
 use super::csv_table::CsvTable;
 use super::excel_table::ExcelTable;
 use super::format::FileFormat;
@@ -11,6 +13,18 @@ use super::format::FileFormat;
 use super::parquet_table::{KeptArrays, ParquetTable};
 use super::record::{Cell, Column, Record};
 use crate::files::cells::field::{Field, Heading};
+use crate::workers::Workers;
+
+/// The size that the values of a [piece](TableWriter::write_pieces) should have.
+#[doc(hidden)]
+pub const PIECE_BYTES: usize = 4 << 20;
+
+/// Takes the arguments of [`TableWriter::row_with`].
+#[doc(hidden)]
+pub type TakeRow<'a> = dyn FnMut(&[Cell<'_>], &[Option<&str>]) -> io::Result<()> + 'a;
+
+/// Gives the rows of the piece with some number.
+pub(super) type FillPiece<'a> = dyn Fn(usize, &mut TakeRow<'_>) -> io::Result<()> + Sync + 'a;
 
 /// A streaming table writer. The file is complete only after [`finish`](Self::finish).
 pub struct TableWriter {
@@ -92,23 +106,46 @@ impl TableWriter {
 
     /// Like [`row`](Self::row), with a cell for each heading, as [`Cells::row`](crate::files::Cells::row) gives them.
     pub fn row_with(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
-        if fields.len() != self.headings.len()
-            || !cells.iter().map(Cell::kind).eq(self.columns.iter().map(|column| column.kind))
-        {
-            return Err(io::Error::new(ErrorKind::InvalidInput, "the cells do not match the columns"));
-        }
+        check_row(&self.columns, &self.headings, cells, fields)?;
         match &mut self.encoder {
             Encoder::Csv(table) => table.row(cells, &self.headings, fields),
             Encoder::Excel(table) => table.row(cells, &self.headings, fields),
             Encoder::JsonLines(file) => {
-                serde_json::to_writer(
-                    &mut *file,
-                    &Record::new(&self.columns, cells).with(&self.headings, fields),
-                )?;
-                file.write_all(b"\n")
+                write_line(file, Record::new(&self.columns, cells).with(&self.headings, fields))
             }
             #[cfg(feature = "parquet")]
             Encoder::Parquet(table) => table.row(cells, fields),
+        }
+    }
+
+    /// Appends so many pieces of at least one row, which the threads fill and encode. The bytes do not depend on those.
+    #[doc(hidden)]
+    pub fn write_pieces(&mut self, threads: Threads, count: usize, fill: &FillPiece<'_>) -> io::Result<()> {
+        let Self { columns, headings, encoder } = self;
+        let workers = &Workers::for_long_tasks(threads, count);
+        let fill = |piece, take: &mut TakeRow<'_>| {
+            fill(piece, &mut |cells, fields| {
+                check_row(columns, headings, cells, fields)?;
+                take(cells, fields)
+            })
+        };
+
+        match encoder {
+            Encoder::Csv(table) => table.pieces(workers, count, headings, &fill),
+            Encoder::Excel(table) => (0..count)
+                .try_for_each(|piece| fill(piece, &mut |cells, fields| table.row(cells, headings, fields))),
+            Encoder::JsonLines(file) => {
+                let encode = |piece| -> io::Result<Vec<u8>> {
+                    let mut lines = Vec::new();
+                    fill(piece, &mut |cells, fields| {
+                        write_line(&mut lines, Record::new(columns, cells).with(headings, fields))
+                    })?;
+                    Ok(lines)
+                };
+                workers.map_in_order(0..count, encode, |lines| file.write_all(&lines?))
+            }
+            #[cfg(feature = "parquet")]
+            Encoder::Parquet(table) => table.pieces(workers, count, &fill),
         }
     }
 
@@ -141,6 +178,24 @@ impl TableWriter {
             Encoder::Parquet(table) => table.finish(),
         }
     }
+}
+
+fn check_row(
+    columns: &[Column],
+    headings: &[Heading],
+    cells: &[Cell<'_>],
+    fields: &[Option<&str>],
+) -> io::Result<()> {
+    let kinds = columns.iter().map(|column| column.kind);
+    if fields.len() != headings.len() || !cells.iter().map(Cell::kind).eq(kinds) {
+        return Err(io::Error::new(ErrorKind::InvalidInput, "the cells do not match the columns"));
+    }
+    Ok(())
+}
+
+fn write_line(out: &mut impl Write, record: Record<'_>) -> io::Result<()> {
+    serde_json::to_writer(&mut *out, &record)?;
+    out.write_all(b"\n")
 }
 
 impl fmt::Debug for TableWriter {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// Cells that may be null.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct TextBuffer {
     text: String,
     cells: Vec<Option<Range<usize>>>,

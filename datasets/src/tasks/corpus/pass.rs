@@ -8,8 +8,8 @@ use super::error::check_cancelled;
 use super::frame::Framing;
 use super::scheduler::{self, Collect, Limits, Stream};
 use super::{Corpus, CorpusError};
-use crate::files::Compression;
 use crate::files::tables::shards::{Batch, BatchSink, Shard, TextColumns};
+use crate::files::{Compression, Reading};
 use crate::memory::fits_in_memory;
 
 /// Small enough to stay in a core's cache from its decompression to its hashing.
@@ -47,6 +47,13 @@ impl Corpus {
         let share = bytes as f64 / self.bytes().max(1) as f64;
         let memory = self.resources.budget as f64 * BUDGET_SHARE * share;
         Framing::shared(compression, (self.threads() as f64 * share).ceil() as usize, memory as u64)
+    }
+
+    /// What a copy of its table may use. It has no batches.
+    #[must_use]
+    pub fn reading(&self, control: &Control) -> Reading {
+        let decoder_memory = (2.0 * BUDGET_SHARE * self.resources.budget as f64) as u64;
+        Reading { threads: self.resources.threads, decoder_memory, control: control.clone() }
     }
 
     /// The readers that so many bytes allow.

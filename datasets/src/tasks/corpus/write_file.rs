@@ -145,7 +145,6 @@ impl FilteredCorpus<'_> {
         Ok(kept)
     }
 
-    /// Other formats have one writer, and so one thread.
     fn copy_table(
         &self,
         table: &Table,
@@ -160,7 +159,8 @@ impl FilteredCorpus<'_> {
             // A copy cannot be stopped, but it ends sooner without rows.
             self.dropped().is_kept(row) && !control.is_cancelled()
         };
-        let copied = table.copy_with_warnings(&keep, out.file, out.format);
+        let reading = self.own.numbered.corpus.reading(control);
+        let copied = table.copy_within(&keep, out.file, out.format, &reading);
 
         check_cancelled(control)?;
         self.own.numbered.corpus.check_unchanged()?;

@@ -2,15 +2,18 @@
 
 use std::cmp::Ordering;
 
-use foldhash::HashMap;
+use tensor_kernels::Threads;
+use tensor_kernels::internal::equal_rows::RowHash;
 
 use super::chained_crowds::chain_crowds;
 use super::joiner::{Joiner, Link, Pair};
+use crate::tasks::rows::{equal_groups, later_copies, without_copies};
 use crate::text::TextTable;
 
 pub(super) struct Conditional<'a, J> {
     pub joiner: J,
     pub table: TextTable<'a>,
+    pub threads: Threads,
     /// Whether the second row may be dropped for the first.
     pub allows_drop: &'a mut dyn FnMut(usize, usize) -> bool,
 }
@@ -53,20 +56,12 @@ impl<J: Joiner> Joiner for Conditional<'_, J> {
 
     /// Rows with equal terms can still differ in their conditions, so only equal cells make a copy.
     fn set_copies_aside(&mut self, rows: &mut Vec<u32>, keep: usize) -> Result<Vec<(u32, u32)>, J::Error> {
-        // How many of some equal rows are left in, and the last of them.
-        let mut left_in = HashMap::<&[&str], (u32, u32)>::default();
-        let mut copies = Vec::new();
-        rows.retain(|&row| {
-            let (count, last) = left_in.entry(self.table.cells(row as usize)).or_default();
-            let is_copy = *count as usize == keep;
-            if is_copy {
-                copies.push((row, *last));
-            } else {
-                *count += 1;
-                *last = row;
-            }
-            !is_copy
-        });
+        let table = self.table;
+        let cells = |at: usize| table.cells(rows[at] as usize);
+        let hash = |at| cells(at).iter().fold(RowHash::default(), |hash, cell| hash.bytes(cell.as_bytes()));
+        let equal = equal_groups(self.threads, rows.len(), &hash, &|a, b| cells(a) == cells(b));
+        let copies = later_copies(&equal, rows, keep);
+        without_copies(rows, &copies);
         Ok(copies)
     }
 

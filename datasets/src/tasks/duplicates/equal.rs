@@ -5,14 +5,14 @@ use std::io;
 
 use bytemuck::cast_slice;
 use foldhash::fast::RandomState;
-use tensor_kernels::internal::equal_rows::{EqualRows, RowHash};
+use tensor_kernels::internal::equal_rows::RowHash;
 use tensor_kernels::{Control, Kernels, Threads};
 
 use super::Duplicates;
 use crate::memory::check_memory;
 use crate::tasks::frontend::Frontend;
 use crate::tasks::precedence::Precedence;
-use crate::tasks::rows::{Block, RowsView, Stack};
+use crate::tasks::rows::{Block, RowsView, Stack, equal_groups};
 use crate::tasks::task::{control_of, failure};
 use crate::text::TextTable;
 use crate::workers::Workers;
@@ -70,7 +70,8 @@ fn find(
 ) -> io::Result<Duplicates> {
     check_memory(MEMORY_PER_ROW * rows.rows() as u64)?;
     let control = control_of(kernels);
-    let hashes = hash_all(rows, Threads::from_count(kernels.threads()), &control)?;
+    let threads = Threads::from_count(kernels.threads());
+    let hashes = hash_all(rows, threads, &control)?;
     let numbers = precedence.numbers(rows.rows())?;
 
     let mut found = Duplicates::new(rows.rows() - precedence.older_rows)?;
@@ -79,8 +80,7 @@ fn find(
         members.retain(|&number| hashes[number as usize].is_some());
         let number = |at: usize| members[at] as usize;
         let hash = |at| RowHash::default().bytes(&hashes[number(at)].unwrap_or(0).to_le_bytes());
-        let equal =
-            EqualRows::on_this_thread(members.len(), hash, |a, b| rows.are_equal(number(a), number(b)));
+        let equal = equal_groups(threads, members.len(), &hash, &|a, b| rows.are_equal(number(a), number(b)));
 
         for at in 0..members.len() {
             let first = equal.group(at)[0] as usize;

@@ -151,6 +151,7 @@ impl Job<'_> {
     ) -> Result<(), F::Error> {
         let ComparedTexts { table, is_long, terms, shingles: shingle_options, .. } = self.texts;
         let chains = self.options.chains;
+        let threads = task.threads;
         let dropping = kernels.part(if self.options.nearest { 1.0 - NEAREST_SHARE } else { 1.0 });
         let bytes = |rows: &[u32]| rows.iter().map(|&row| table.bytes(row as usize) as f64).sum::<f64>();
 
@@ -167,7 +168,7 @@ impl Job<'_> {
             let allows_drop: &mut dyn FnMut(_, _) -> _ =
                 if chains { &mut allows_long } else { &mut allows_any };
             self.duplicates.add_or_chain(
-                &mut Conditional { joiner, table, allows_drop },
+                &mut Conditional { joiner, table, threads, allows_drop },
                 long.clone(),
                 chains,
             )?;
@@ -185,7 +186,7 @@ impl Job<'_> {
         };
         let joiner = BlockJoiner::new(task, &dropping, Access::Copied(terms), &self.by_terms);
         self.duplicates.add_or_chain(
-            &mut Conditional { joiner, table, allows_drop },
+            &mut Conditional { joiner, table, threads, allows_drop },
             short.clone(),
             chains,
         )?;
@@ -194,14 +195,14 @@ impl Job<'_> {
             self.duplicates.score_chains(block, is_long, shingles, self.by_shingles.metric);
         } else if let Some(nearest) = &mut self.nearest {
             let joiner = BlockJoiner::new(task, kernels, Access::Copied(terms), &self.by_terms);
-            let mut joiner = Conditional { joiner, table, allows_drop };
+            let mut joiner = Conditional { joiner, table, threads, allows_drop };
             nearest.assign_nearest(&self.duplicates, &mut joiner, &short, self.by_terms.metric)?;
 
             let mut rows = long.clone();
             rows.retain(|row| self.duplicates.is_kept(*row as usize) || short.binary_search(row).is_err());
             if !rows.is_empty() {
                 let joiner = BlockJoiner::new(task, kernels, Access::Copied(shingles), &self.by_shingles);
-                let mut joiner = Conditional { joiner, table, allows_drop: &mut allows_long };
+                let mut joiner = Conditional { joiner, table, threads, allows_drop: &mut allows_long };
                 nearest.assign_nearest(&self.duplicates, &mut joiner, &rows, self.by_shingles.metric)?;
             }
         }

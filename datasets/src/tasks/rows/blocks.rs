@@ -105,8 +105,8 @@ impl<'a> Selection<'a> {
     }
 
     /// `rows` must ascend.
-    pub(crate) const fn new(table: RowsView<'a>, rows: &'a [u32]) -> Self {
-        Self { table, listed: Some(rows) }
+    pub(crate) fn new(table: RowsView<'a>, rows: &'a [u32]) -> Self {
+        Self { table, listed: Some(rows).filter(|rows| rows.len() != table.rows()) }
     }
 
     pub(crate) fn len(self) -> usize {
@@ -114,6 +114,7 @@ impl<'a> Selection<'a> {
     }
 
     /// The number in the table of the row at this position.
+    #[inline]
     pub(crate) fn row(self, position: u32) -> u32 {
         self.listed.map_or(position, |rows| rows[position as usize])
     }

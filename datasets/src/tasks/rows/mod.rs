@@ -15,4 +15,4 @@ pub(super) use shifted::Offset;
 pub(super) use stacked::Stack;
 pub use unmatched::UnmatchedKeys;
 pub use view::{RowsView, select_sparse};
-pub(super) use view::{later_copies, without_copies};
+pub(super) use view::{equal_groups, later_copies, without_copies};

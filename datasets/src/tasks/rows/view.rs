@@ -1,10 +1,8 @@
 //! Rows of any kind: reads them, copies some of them, and finds the equal ones.
 
 use std::borrow::Cow;
-use std::hash::BuildHasher;
 use std::io;
 
-use foldhash::fast::FixedState;
 use tensor_kernels::internal::equal_rows::{EqualRows, RowHash};
 use tensor_kernels::{
     AlignedBuf, BitView, DenseRows, DenseView, Int8Scale, NarrowRows, SearchRows, SparseBatch, Threads,
@@ -179,15 +177,6 @@ impl<'a> RowsView<'a> {
         }
         check_memory(40 * rows.len() as u64)?;
 
-        let copies = match self {
-            Self::Sparse(all) => find_sparse_copies(all, rows, keep, threads),
-            _ => self.find_copies(rows, keep),
-        };
-        without_copies(rows, &copies);
-        Ok(copies)
-    }
-
-    fn find_copies(self, rows: &[u32], keep: usize) -> Vec<(u32, u32)> {
         let row = |at: usize| rows[at] as usize;
         let hash = |at| match self {
             // Adding 0 turns -0 into 0.
@@ -200,9 +189,22 @@ impl<'a> RowsView<'a> {
                 RowHash::default().columns(columns).floats(&values).bytes(packed)
             }
         };
-        let equal = EqualRows::on_this_thread(rows.len(), hash, |a, b| self.are_equal(row(a), row(b)));
-        later_copies(&equal, rows, keep)
+        let equal = equal_groups(threads, rows.len(), &hash, &|a, b| self.are_equal(row(a), row(b)));
+        let copies = later_copies(&equal, rows, keep);
+        without_copies(rows, &copies);
+        Ok(copies)
     }
+}
+
+/// Groups so many rows. Equal ones must have the same hash.
+pub(in crate::tasks) fn equal_groups(
+    threads: Threads,
+    rows: usize,
+    hash: &(dyn Fn(usize) -> RowHash + Sync),
+    are_equal: &(dyn Fn(usize, usize) -> bool + Sync),
+) -> EqualRows {
+    Workers::new(threads, rows / TASK_ROWS)
+        .run(|threads| EqualRows::on_threads(threads, rows, hash, are_equal))
 }
 
 /// All but the first `keep` of each group of `equal` ones among some rows, each with the last equal row that stays.
@@ -222,32 +224,6 @@ pub(in crate::tasks) fn later_copies(equal: &EqualRows, rows: &[u32], keep: usiz
 pub(in crate::tasks) fn without_copies(rows: &mut Vec<u32>, copies: &[(u32, u32)]) {
     let mut removed = copies.iter().peekable();
     rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
-}
-
-/// Equal rows have equal columns, so a hash of those divides the rows into a partition for each thread.
-fn find_sparse_copies(all: &SparseBatch<'_>, rows: &[u32], keep: usize, threads: Threads) -> Vec<(u32, u32)> {
-    let workers = Workers::new(threads, rows.len() / TASK_ROWS);
-    let partitions = workers.count();
-    if partitions == 1 {
-        return RowsView::Sparse(all).find_copies(rows, keep);
-    }
-
-    let divided = workers.map(rows.chunks(TASK_ROWS), |rows| {
-        let mut lists = vec![Vec::new(); partitions];
-        for &row in rows {
-            let hash = FixedState::default().hash_one(all.row(row as usize).0);
-            lists[hash as u32 as usize % partitions].push(row);
-        }
-        lists
-    });
-    let found = workers.map(0..partitions, |partition| {
-        let rows = Vec::from_iter(divided.iter().map(|lists| &*lists[partition])).concat();
-        RowsView::Sparse(all).find_copies(&rows, keep)
-    });
-
-    let mut copies = found.concat();
-    copies.sort_unstable();
-    copies
 }
 
 /// A copy of some sparse rows.
@@ -278,7 +254,8 @@ pub fn select_sparse(
     });
 
     workers.map(tasks, |task| task.copy_from(all));
-    SparseBatch::new(all.dim(), indptr, indices, values).map_err(io::Error::other)
+    let copy = workers.run(|threads| SparseBatch::checked_on(threads, all.dim(), indptr, indices, values));
+    copy.map_err(io::Error::other)
 }
 
 /// Some rows, and their part of a copy's CSR arrays.

@@ -162,10 +162,8 @@ impl<F: Frontend> SearchJob<'_, '_, '_, F> {
 
     fn run(&mut self, kernel: &mut Kernel<'_>) -> Result<(), F::Error> {
         let search = |kernels: &Kernels, batch, k| {
-            self.task.check_results()?;
             let run = kernel(kernels, batch, k)?;
             self.task.record_run(run.info);
-            self.task.count_results(run.value.iter().map(Vec::len).sum());
             Ok(run.value)
         };
         self.batches.for_each_query(self.kernels, search, &mut *self.visit)

@@ -13,6 +13,7 @@ mod batches;
 mod exact;
 mod given;
 mod given_index;
+mod lists;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ pub use self::exact::FEW_QUERIES;
 pub(super) use self::exact::search_exactly;
 pub(super) use self::given::GivenSearch;
 pub use self::given_index::GivenIndex;
+use self::lists::visit_in_order;
 use super::frontend::Frontend;
 use super::metric::RowMetric;
 use super::recall::{RecallReport, WhyExact, approximable};
@@ -129,7 +131,11 @@ fn search_block<F: Frontend>(
     // Where some rows of a single table are skipped, the others come as queries, and each finds itself too.
     let approximate = if is_one_table { options } else { &exact };
     if let Some(lists) = search_approximately(task, kernels, rows, other_rows, approximate)? {
-        return lists.into_iter().enumerate().try_for_each(|(query, found)| visit(query, found));
+        let mut visited = 0;
+        return visit_in_order(lists, task.threads, |found| {
+            visited += 1;
+            visit(visited - 1, found)
+        });
     }
     search_exactly(task, kernels, rows, other_rows, &exact, visit)
 }
@@ -242,6 +248,12 @@ impl ResultFilter<'_> {
         mut neighbors: Vec<Neighbor>,
         visit: &mut Visit<'_, E>,
     ) -> Result<(), E> {
+        let query = self.filter(position, &mut neighbors);
+        visit(query as usize, neighbors)
+    }
+
+    /// Returns the query's number. It is not generic, so that it is optimised with this crate and not with the caller's.
+    fn filter(&self, position: usize, neighbors: &mut Vec<Neighbor>) -> u32 {
         let query = self.queries.row(position as u32);
         neighbors.retain_mut(|neighbor| {
             neighbor.row = self.corpus.row(neighbor.row);
@@ -250,6 +262,6 @@ impl ResultFilter<'_> {
             !is_own_row && !is_skipped
         });
         neighbors.truncate(self.options.k.unwrap_or(usize::MAX));
-        visit(query as usize, neighbors)
+        query
     }
 }

@@ -167,7 +167,7 @@ impl Counts {
                 weigh_row(columns, take_front(&mut values, columns.len()), idf);
             }
         });
-        SparseBatch::new(dim, indptr, indices, values)
+        workers.run(|threads| SparseBatch::checked_on(threads, dim, indptr, indices, values))
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_datasets::files::write::{FileFormat, write_matrix, write_wide_matrix};
+use tensor_datasets::files::write::{FileFormat, write_matrix_on, write_wide_matrix};
 use tensor_datasets::files::{FileError, Narrowing, write_npz};
 
 use super::destination::Destination;
@@ -89,8 +89,8 @@ pub(super) fn write_rows(config: &Config, input: &Input, out: &Destination) -> R
         }),
         None if let Some(rows) = input.coarse_rows() => out
             .write(|file| write_wide_matrix(file, out.format(), rows.given(), input.dim(), &[], input.ids())),
-        None => {
-            input.with_dense(|rows| out.write(|file| write_matrix(file, out.format(), rows, input.ids())))
-        }
+        None => input.with_dense(|rows| {
+            out.write(|file| write_matrix_on(config.threads, file, out.format(), rows, input.ids()))
+        }),
     }
 }

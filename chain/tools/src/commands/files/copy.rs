@@ -2,7 +2,9 @@
 
 use std::io::BufWriter;
 
+use tensor_datasets::files::Reading;
 use tensor_datasets::files::write::FileFormat;
+use tensor_datasets::tasks::corpus::Corpus;
 use tensor_kernels::Control;
 
 use super::destination::Destination;
@@ -53,6 +55,17 @@ pub(super) fn staying_rows(
     Ok(stays)
 }
 
+/// What a copy may use: a share of the budget, if the input is also a `corpus`.
+pub(super) fn reading(config: &Config, corpus: Option<&Corpus>, control: &Control) -> Reading {
+    let mut reading = Reading::new(config.threads);
+    reading.control = control.clone();
+    if let Some(corpus) = corpus {
+        // The loaded rows may have most of the budget.
+        reading.decoder_memory = corpus.reading(control).decoder_memory / 4;
+    }
+    reading
+}
+
 /// Copies from the file, so that values keep their type and precision.
 pub(super) fn write_without(
     config: &Config,
@@ -61,19 +74,19 @@ pub(super) fn write_without(
     out: &Destination,
 ) -> Result<(), Failure> {
     let _progress = Progress::spinner(config, "writing");
-    write_under(&Control::new(), config, input, &staying_rows(input, dropped)?, out)
+    write_under(&Reading::new(config.threads), config, input, &staying_rows(input, dropped)?, out)
 }
 
-/// The same for the rows of the file that stay, in a job which shows the progress of its `control` itself.
+/// The same for the rows of the file that stay, in a job which shows the progress of its `reading` itself.
 pub(super) fn write_under(
-    control: &Control,
+    reading: &Reading,
     config: &Config,
     input: &Input,
     stays: &[bool],
     out: &Destination,
 ) -> Result<(), Failure> {
     let warnings = match &input.table {
-        Some(table) => out.write_table(table, stays, control)?,
+        Some(table) => out.write_table(table, stays, reading)?,
         None => write_arrays(config, input, stays, out)?,
     };
     input.add_warnings(config, warnings);

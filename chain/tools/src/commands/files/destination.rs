@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::write::FileFormat;
-use tensor_datasets::files::{Compression, Table, files_of};
+use tensor_datasets::files::{Compression, Reading, Table, files_of};
 use tensor_datasets::tasks::corpus::{Corpus, CorpusError, FilteredCorpus, OutputFile};
 use tensor_kernels::Control;
 
@@ -184,14 +184,15 @@ impl Destination {
         &self,
         table: &Table,
         stays: &[bool],
-        control: &Control,
+        reading: &Reading,
     ) -> Result<Vec<String>, Failure> {
+        let control = &reading.control;
         control.begin(stays.len() as u64);
         let keep = |row: usize| {
             control.advance(1);
             stays[row] && !control.is_cancelled()
         };
-        self.write(|file| table.copy_with_warnings(&keep, file, self.format))
+        self.write(|file| table.copy_within(&keep, file, self.format, reading))
     }
 
     pub(super) fn write_text(&self, text: &str) -> Result<(), Failure> {

@@ -307,6 +307,11 @@ impl Input {
         row + self.gaps.partition_point(|&gap| gap <= row)
     }
 
+    /// For a process that is about to end, in which one thread would free millions of texts one by one.
+    pub(super) fn drop_at_exit(self) {
+        std::mem::forget((self.texts, self.ids));
+    }
+
     /// Rows in the file, with the skipped ones.
     pub(super) fn rows_in_file(&self) -> usize {
         self.rows() + self.gaps.len()

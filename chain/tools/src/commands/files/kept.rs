@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use tensor_datasets::files::Reading;
 use tensor_datasets::tasks::corpus::{Corpus, CorpusError, FilteredCorpus, NumberedCorpus};
 use tensor_kernels::Control;
 
@@ -77,15 +78,16 @@ impl KeptRows {
         config: &Config,
         (input, corpus): (&Input, Option<&'c Corpus>),
         stays: &[bool],
-        control: &Control,
+        reading: &Reading,
     ) -> Result<Option<NumberedCorpus<'c>>, Failure> {
+        let control = &reading.control;
         // The footers of Parquet have the numbers of rows.
         let share = if input.describe().format == "parquet" { 0.0 } else { NUMBERING_SHARE };
         let numbered = corpus.map(|corpus| corpus.number_rows(stays.len(), &control.part(share)));
         let numbered = numbered.transpose().map_err(|error| self.failure(error))?;
 
         if let Self::File(out) = self {
-            allow_closed_pipe(copy::write_under(control, config, input, stays, out))?;
+            allow_closed_pipe(copy::write_under(reading, config, input, stays, out))?;
         } else if let (Self::Shards(shards), Some(numbered)) = (self, &numbered) {
             let written = numbered.write_shards(&|row| stays[row], &shards.folder, control);
             input.add_warnings(config, written.map_err(|error| self.failure(error))?);

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tensor_datasets::files::files_of;
-use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_datasets::files::write::{Column, ColumnType, FileFormat};
 use tensor_datasets::tasks::{self, SearchOptions, Tables};
-use tensor_kernels::{RecallTarget, Threshold};
+use tensor_kernels::{Neighbor, RecallTarget, Threshold};
 
 use super::blocks::BlockArgs;
 use super::comparison::{Comparison, Criteria, MetricArg};
@@ -17,7 +17,7 @@ use super::flags::{InputArgs, SecondArgs, SetArgs};
 use super::input::Input;
 use super::loading::Loading;
 use super::recall::RecallArgs;
-use super::results::{Results, Side, integer};
+use super::results::{Results, ScoredRow, Side};
 use crate::config::Config;
 use crate::device;
 use crate::exit::{Exit, Failure};
@@ -113,8 +113,8 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     };
     let open = |out| Destination::out(config, out, FileFormat::TABLES, &loading.paths());
     let out = args.out.as_deref().map(open).transpose()?;
-    let (corpus, queries) = loading.load(config)?;
-    let queries = queries.as_ref();
+    let (corpus, second) = loading.load(config)?;
+    let queries = second.as_ref();
     let blocks =
         args.block.of(config, &corpus, queries.map(|input| (input, &*args.differences.query_block)))?;
 
@@ -141,13 +141,13 @@ pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
     let tables = Tables { first: corpus.view(), second: queries.map(Input::view), blocks: Some(&blocks) };
     let outcome =
         tasks::search(&comparison.kernels, &comparison, tables, &options, &mut |query, neighbors| {
-            results.prefetch(ROW_COLUMN, neighbors.iter().map(|neighbor| neighbor.row as usize));
-            neighbors.iter().enumerate().try_for_each(|(rank, neighbor)| {
-                let row = integer(neighbor.row as usize);
-                results.push(&[integer(query), integer(rank), row, Cell::Float(neighbor.score)])
+            (0..).zip(neighbors).try_for_each(|(rank, Neighbor { row, score })| {
+                results.push_scored(ScoredRow { numbers: [query as u32, rank, row], score })
             })
         })?;
 
     let inputs: Vec<_> = std::iter::once(&corpus).chain(queries).collect();
-    results.finish(config, &inputs, comparison.conclude(&outcome))
+    results.finish(config, &inputs, comparison.conclude(&outcome))?;
+    std::iter::once(corpus).chain(second).for_each(Input::drop_at_exit);
+    Ok(())
 }

@@ -13,6 +13,7 @@ use tensor_datasets::tasks::report::ExamplesReport;
 use tensor_kernels::{Control, Metric};
 
 use super::comparison::MetricArg;
+use super::copy;
 use super::destination::Destination;
 use super::flags::InputArgs;
 use super::input::Input;
@@ -155,7 +156,8 @@ impl<'a> Selection<'a> {
         let control = Control::new();
         let progress = Progress::of_control(self.config, "writing", &control);
         let kept = std::mem::replace(&mut self.outputs.kept, KeptRows::Nowhere);
-        kept.write_loaded(self.config, (self.input, self.outputs.corpus.as_ref()), stays, &control)?;
+        let reading = copy::reading(self.config, None, &control);
+        kept.write_loaded(self.config, (self.input, self.outputs.corpus.as_ref()), stays, &reading)?;
         drop(progress);
 
         kept.commit_after(&mut self.results)?;

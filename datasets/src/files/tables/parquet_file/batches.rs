@@ -63,6 +63,10 @@ impl ParquetFile {
                 ))
                 .with_row_groups(vec![position])
                 .with_batch_size(batch_rows);
+        let builder = match &self.rows {
+            Some(rows) => builder.with_limit(rows.end - first_row),
+            None => builder,
+        };
         Ok(if first_row > 0 { builder.with_offset(first_row) } else { builder }.build()?)
     }
 
@@ -96,12 +100,13 @@ impl ParquetFile {
 
         let most_rows = Self::batch_rows(group, &stored, BATCH_BYTES)?;
         let mut batch_rows = if measured.is_empty() { most_rows } else { most_rows.min(MIN_BATCH_ROWS) };
-        let mut reader = self.reader(position, &stored, 0, batch_rows)?;
-        let expected = group.num_rows().cast_unsigned();
-        let mut rows = 0;
+        let first_row = self.rows.as_ref().map_or(0, |rows| rows.start);
+        let expected = self.rows.as_ref().map_or(group.num_rows().cast_unsigned(), |rows| rows.end as u64);
+        let mut reader = self.reader(position, &stored, first_row, batch_rows)?;
+        let mut rows = first_row;
         while let Some(batch) = reader.next() {
             let batch = batch.map_err(|error| self.damaged(roots, error))?;
-            let is_first = rows == 0;
+            let is_first = rows == first_row;
             rows += batch.num_rows();
             take(&batch)?;
 

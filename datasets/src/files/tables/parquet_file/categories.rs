@@ -1,10 +1,9 @@
 //! Reads and copies ordered categories, whose order is that of a column's dictionary.
 
-use std::fs::File;
+use std::io::Write;
 
 use ::parquet::basic::Type;
 use ::parquet::column::page::Page;
-use ::parquet::column::reader::get_typed_column_reader;
 use ::parquet::data_type::{ByteArray, ByteArrayType};
 use ::parquet::errors::{ParquetError, Result};
 use ::parquet::file::reader::RowGroupReader;
@@ -13,6 +12,7 @@ use ::parquet::schema::types::{ColumnDescPtr, ColumnDescriptor};
 use arrow_schema::Field;
 
 use super::batches::MAX_MEASURED_ROWS;
+use super::seek::{Start, reader_at};
 use crate::files::write::Categories;
 
 /// Whether a stored column is a top-level one of texts, which its writer `declared` as ordered categories.
@@ -41,16 +41,18 @@ pub(super) fn dictionary(group: &dyn RowGroupReader, column: usize) -> Result<Ve
     Ok(entries)
 }
 
-/// Appends the kept rows of such a column to a row group, as the column `written`.
+/// Appends the kept rows of such a column to a row group, as the column `written`. Returns where the rows end.
 pub(super) fn copy(
     group: &dyn RowGroupReader,
     column: usize,
+    start: Start,
     kept: &[bool],
     written: ColumnDescPtr,
-    to: &mut SerializedRowGroupWriter<'_, File>,
-) -> Result<()> {
+    to: &mut SerializedRowGroupWriter<'_, impl Write + Send>,
+) -> Result<Start> {
     let mut categories = Categories::new(&dictionary(group, column)?);
-    let mut from = get_typed_column_reader::<ByteArrayType>(group.get_column_reader(column)?);
+    let pages = group.get_column_page_reader(column)?;
+    let mut from = reader_at::<ByteArrayType>(group.metadata().column(column), pages, start)?;
     for kept in kept.chunks(MAX_MEASURED_ROWS) {
         let mut values = Vec::new();
         let mut levels = Vec::new();
@@ -67,5 +69,6 @@ pub(super) fn copy(
             }
         }
     }
-    categories.write(written, to)
+    categories.write(written, to)?;
+    Ok(start.after(kept.len(), kept.len() as u64))
 }

@@ -8,64 +8,61 @@ use ::parquet::basic::{BrotliLevel, Compression, ZstdLevel};
 use ::parquet::errors::ParquetError;
 use ::parquet::file::metadata::{ColumnChunkMetaData, KeyValue, ParquetMetaData};
 use ::parquet::file::properties::{EnabledStatistics, WriterProperties};
-use ::parquet::file::reader::{FileReader, RowGroupReader};
-use ::parquet::file::writer::SerializedFileWriter;
+use ::parquet::file::reader::FileReader;
 use ::parquet::schema::types::{ColumnDescPtr, SchemaDescriptor, Type};
-use arrow_array::ArrayRef;
 use arrow_schema::{Metadata, Schema};
+use tensor_kernels::Threads;
 
 use super::common_schema::{ColumnSource, Node};
-use super::copy_column::copy_column;
-use super::{categories, check_size, open};
+use super::copy_rows::{CopiedColumn, PartCopy};
+use super::shared_file::SharedFile;
+use super::{categories, open};
+use crate::files::Reading;
 use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
 use crate::files::tables::added_columns::AddedColumn;
 use crate::files::tables::encoding::Keep;
 use crate::files::tables::range_index::PANDAS;
-use crate::files::write::{ArrayType, float_bytes_in_list, parquet_io_error};
+use crate::files::write::{ArrayType, GroupEncoder, float_bytes_in_list, parquet_io_error};
 
 /// Refuses parts that [`copy`] cannot join. Reads only their footers.
 pub(crate) fn check_copy(sources: &[&Source]) -> Result<(), Fault> {
     without_panic(|| Layout::of(sources).map(drop))
 }
 
+/// With a `reading`, large row groups are cut, so that its threads can share them. Otherwise they stay as they are.
 pub(crate) fn copy(
     sources: &[&Source],
     added: &[AddedColumn],
     keep: &mut Keep<'_>,
     file: File,
+    reading: Option<&Reading>,
 ) -> Result<(), Fault> {
     let written = |error| Fault::from(parquet_io_error(error));
     without_panic(|| {
         let layout = Layout::of(sources)?;
         let schema = SchemaDescriptor::new(layout.schema.to_type()?);
         let properties = Arc::new(layout.properties(&schema)?);
-        let added_types =
-            added.iter().map(|column| ArrayType::of(column.field())).collect::<Result<Vec<_>, _>>()?;
+        let typed = added.iter().map(|column| ArrayType::of(column.field()).map(|kind| (kind, column)));
+        let typed = typed.collect::<Result<Vec<_>, _>>()?;
 
         let mut fields = schema.root_schema().get_fields().to_vec();
-        fields.extend(added_types.iter().map(|kind| kind.stored.clone()));
+        fields.extend(typed.iter().map(|(kind, _)| kind.stored.clone()));
         let root = Type::GroupType { basic_info: schema.root_schema().get_basic_info().clone(), fields };
-        let mut writer = SerializedFileWriter::new(file, Arc::new(root), properties).map_err(written)?;
+        let encoder = GroupEncoder::new(Arc::new(root), properties);
+        let mut writer = encoder.start_file(file).map_err(written)?;
 
-        for (at, source) in sources.iter().enumerate() {
+        let sizes = sources.iter().map(|source| Ok::<_, Fault>(source.open()?.metadata()?.len()));
+        let table_bytes = reading.map(|_| sizes.sum::<Result<u64, _>>()).transpose()?;
+        let one_thread = Reading::new(Threads::from_count(1));
+        for (number, &source) in sources.iter().enumerate() {
             let part = open(source)?;
-            if !has_rows(part.metadata()) {
-                continue;
-            }
-
-            let columns = layout.columns_of(part.metadata(), &schema)?;
-            let mut first_row = 0;
-            for group in 0..part.num_row_groups() {
-                let group = part.get_row_group(group)?;
-                check_size(group.metadata())?;
-                let kept: Vec<bool> = (0..group.metadata().num_rows()).map(|_| keep()).collect();
-                if kept.contains(&true) {
-                    let arrays = added.iter().map(|column| column.array(at, first_row, &kept));
-                    copy_group(&*group, &columns, &kept, added_types.iter().zip(arrays), &mut writer)
-                        .map_err(written)?;
-                }
-                first_row += kept.len();
+            let metadata = part.metadata();
+            if has_rows(metadata) {
+                let columns = layout.columns_of(metadata, &schema)?;
+                let file = Arc::new(SharedFile::new(source.open()?)?);
+                let part = PartCopy { file, number, metadata, columns, added: &typed, table_bytes };
+                part.write(keep, (&encoder, &mut writer), reading.unwrap_or(&one_thread))?;
             }
         }
 
@@ -74,29 +71,6 @@ pub(crate) fn copy(
         metadata.into_iter().for_each(|entry| writer.append_key_value_metadata(entry));
         writer.close().map(drop).map_err(written)
     })
-}
-
-fn copy_group<'a>(
-    group: &dyn RowGroupReader,
-    columns: &[CopiedColumn],
-    kept: &[bool],
-    added: impl Iterator<Item = (&'a ArrayType, ArrayRef)>,
-    writer: &mut SerializedFileWriter<File>,
-) -> Result<(), ParquetError> {
-    let mut out = writer.next_row_group()?;
-    for CopiedColumn { source, ordered_categories } in columns {
-        if let Some(written) = ordered_categories {
-            categories::copy(group, source.column, kept, Arc::clone(written), &mut out)?;
-            continue;
-        }
-        let Some(mut to) = out.next_column()? else { break };
-        copy_column(group, source, kept, &mut to)?;
-        to.close()?;
-    }
-    for (kind, array) in added {
-        kind.write(&[array], codec_of(group.metadata().column(0))?, &mut out)?;
-    }
-    out.close().map(drop)
 }
 
 /// Updates what pandas and Arrow have stored about a file with this schema.
@@ -121,7 +95,7 @@ fn describe_added_columns(metadata: &mut Vec<KeyValue>, schema: &SchemaDescripto
 }
 
 /// A file does not say its level. The library's default for these two is the lowest, at which a copy would grow.
-fn codec_of(chunk: &ColumnChunkMetaData) -> Result<Compression, ParquetError> {
+pub(super) fn codec_of(chunk: &ColumnChunkMetaData) -> Result<Compression, ParquetError> {
     const BROTLI_LEVEL: u32 = 5;
 
     Ok(match chunk.compression() {
@@ -139,13 +113,6 @@ fn holds_embeddings(chunk: &ColumnChunkMetaData) -> bool {
 
 fn has_rows(file: &ParquetMetaData) -> bool {
     file.row_groups().iter().any(|group| group.num_rows() != 0)
-}
-
-/// A stored column of the copy, in one part.
-struct CopiedColumn {
-    source: ColumnSource,
-    /// How it is written, if it holds those.
-    ordered_categories: Option<ColumnDescPtr>,
 }
 
 /// What the copy looks like.

@@ -1,9 +1,8 @@
-//! Copies the kept rows of one column chunk, a few at a time.
+//! Copies the kept ones of some consecutive rows of a column chunk, a few at a time.
 
 use std::any::Any;
 
 use ::parquet::basic::Type;
-use ::parquet::column::reader::get_typed_column_reader;
 use ::parquet::column::writer::ColumnWriter;
 use ::parquet::data_type::{
     AsBytes, BoolType, ByteArray, ByteArrayType, DataType, DoubleType, FixedLenByteArrayType, FloatType,
@@ -17,18 +16,21 @@ use ::parquet::file::writer::SerializedColumnWriter;
 use super::BATCH_BYTES;
 use super::batches::{MAX_MEASURED_ROWS, MIN_BATCH_ROWS, measured_rows, shares_prefixes};
 use super::common_schema::ColumnSource;
+use super::seek::{Start, reader_at};
 
 /// The least memory that a decoded value is taken to need, with its levels.
 const BYTES_PER_VALUE: i64 = 16;
 /// The pages of a smaller chunk may all stay in memory.
 const SMALL_CHUNK_BYTES: i64 = 4 << 20;
 
+/// Returns where the rows end.
 pub(super) fn copy_column(
     group: &dyn RowGroupReader,
     source: &ColumnSource,
+    start: Start,
     kept: &[bool],
     to: &mut SerializedColumnWriter<'_>,
-) -> Result<()> {
+) -> Result<Start> {
     let copy = match group.metadata().column(source.column).column_type() {
         Type::BOOLEAN => copy_typed::<BoolType>,
         Type::INT32 => copy_typed::<Int32Type>,
@@ -39,24 +41,28 @@ pub(super) fn copy_column(
         Type::BYTE_ARRAY => copy_typed::<ByteArrayType>,
         Type::FIXED_LEN_BYTE_ARRAY => copy_typed::<FixedLenByteArrayType>,
     };
-    copy(group, source, kept, to)
+    copy(group, source, start, kept, to)
 }
 
 fn copy_typed<T: DataType>(
     group: &dyn RowGroupReader,
     source: &ColumnSource,
+    mut position: Start,
     mut kept: &[bool],
     to: &mut SerializedColumnWriter<'_>,
-) -> Result<()> {
+) -> Result<Start> {
     let chunk = group.metadata().column(source.column);
-    let most_rows = batch_rows(chunk, kept.len());
+    let most_rows = batch_rows(chunk, group.metadata().num_rows() as usize);
     let is_measured = shares_prefixes(chunk);
     let mut batch_rows = if is_measured { most_rows.min(MIN_BATCH_ROWS) } else { most_rows };
-    let mut from = get_typed_column_reader::<T>(group.get_column_reader(source.column)?);
+    let mut from = reader_at::<T>(chunk, group.get_column_page_reader(source.column)?, position)?;
 
+    let mut values = Vec::new();
+    let mut levels = Levels::default();
     while !kept.is_empty() {
-        let mut values = Vec::new();
-        let mut levels = Levels::default();
+        values.clear();
+        levels.definition.clear();
+        levels.repetition.clear();
         let wanted = batch_rows.min(kept.len());
         let (rows, _, entries) = from.read_records(
             wanted,
@@ -77,9 +83,9 @@ fn copy_typed<T: DataType>(
             batch_rows = measured_rows(rows, bytes).min(most_rows);
         }
 
-        let mut is_value_kept = levels.retain(entries, kept, &source.definition_levels).into_iter();
-        values.retain(|_| is_value_kept.next() == Some(true));
+        levels.retain(&mut values, entries, &kept[..rows], &source.definition_levels);
         kept = &kept[rows..];
+        position = position.after(rows, entries as u64);
         if levels.definition.is_empty() {
             continue;
         }
@@ -99,7 +105,7 @@ fn copy_typed<T: DataType>(
         }
         to.write_batch(&values, Some(&levels.definition), Some(&levels.repetition))?;
     }
-    Ok(())
+    Ok(position)
 }
 
 /// Copies values out of their pages. Each is a slice of one, so a dictionary would keep a whole page for each entry.
@@ -123,32 +129,65 @@ struct Levels {
     repetition: Vec<i16>,
 }
 
+#[derive(Default)]
+struct Cursor {
+    entry: usize,
+    value: usize,
+}
+
+fn count(levels: &[i16], wanted: i16) -> usize {
+    let of_block =
+        |block: &[i16]| block.iter().map(|&level| u16::from(level == wanted)).fold(0, u16::wrapping_add);
+    levels.chunks(u16::MAX.into()).map(|block| usize::from(of_block(block))).sum()
+}
+
+/// How many of the entries belong to the first `rows` rows.
+fn entries_of_rows(repetition: &[i16], mut rows: usize) -> usize {
+    const BLOCK: usize = 64;
+
+    let mut passed = 0;
+    for block in repetition.as_chunks::<BLOCK>().0 {
+        let Some(later_rows) = rows.checked_sub(count(block, 0)) else { break };
+        rows = later_rows;
+        passed += BLOCK;
+    }
+    (passed..repetition.len()).filter(|&entry| repetition[entry] == 0).nth(rows).unwrap_or(repetition.len())
+}
+
 impl Levels {
-    /// Keeps the entries of the kept rows, with their new definition levels. Says of each value whether it stays.
-    fn retain(&mut self, entries: usize, kept: &[bool], definition_levels: &[i16]) -> Vec<bool> {
+    /// Keeps the entries and the values of the kept rows, and gives those their new definition levels.
+    fn retain<T>(&mut self, values: &mut Vec<T>, entries: usize, kept: &[bool], definition_levels: &[i16]) {
         // The reader gives no levels of a kind that the column cannot have.
         self.definition.resize(entries, 0);
         self.repetition.resize(entries, 0);
+        let highest = definition_levels.len() as i16 - 1;
 
-        let mut is_value_kept = Vec::with_capacity(entries);
-        let mut started_rows = 0;
-        let mut retained = 0;
-        for entry in 0..entries {
-            started_rows += usize::from(self.repetition[entry] == 0);
-            let is_kept = kept[started_rows - 1];
-            let level = usize::from(self.definition[entry].cast_unsigned());
-            if level + 1 == definition_levels.len() {
-                is_value_kept.push(is_kept);
+        // Each run of rows moves as a whole.
+        let mut read = Cursor::default();
+        let mut retained = Cursor::default();
+        for run in kept.chunk_by(|a, b| a == b) {
+            let end = read.entry + entries_of_rows(&self.repetition[read.entry..], run.len());
+            let run_values = count(&self.definition[read.entry..end], highest);
+            if run[0] {
+                if retained.entry < read.entry {
+                    self.definition.copy_within(read.entry..end, retained.entry);
+                    self.repetition.copy_within(read.entry..end, retained.entry);
+                    (0..run_values).for_each(|at| values.swap(retained.value + at, read.value + at));
+                }
+                retained.entry += end - read.entry;
+                retained.value += run_values;
             }
-
-            self.definition[retained] = definition_levels[level];
-            self.repetition[retained] = self.repetition[entry];
-            retained += usize::from(is_kept);
+            read = Cursor { entry: end, value: read.value + run_values };
         }
+        self.definition.truncate(retained.entry);
+        self.repetition.truncate(retained.entry);
+        values.truncate(retained.value);
 
-        self.definition.truncate(retained);
-        self.repetition.truncate(retained);
-        is_value_kept
+        if !definition_levels.iter().copied().eq(0..=highest) {
+            self.definition
+                .iter_mut()
+                .for_each(|level| *level = definition_levels[level.cast_unsigned() as usize]);
+        }
     }
 
     fn write_without_values(&self, to: &mut ColumnWriter<'_>) -> Result<usize> {

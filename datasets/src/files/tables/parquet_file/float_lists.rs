@@ -1,5 +1,6 @@
 //! Reads lists of f32 of one length without Arrow, whose list arrays take longer to assemble than the pages to decode.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use ::parquet::basic::Type as Physical;
@@ -7,6 +8,7 @@ use ::parquet::column::reader::ColumnReaderImpl;
 use ::parquet::data_type::FloatType;
 use ::parquet::file::serialized_reader::SerializedPageReader;
 
+use super::seek::{Start, reader_at};
 use super::{BATCH_BYTES, ParquetFile};
 use crate::files::error::Fault;
 
@@ -36,7 +38,13 @@ impl<'a> FloatLists<'a> {
 
     /// Calls `take` with the bytes of one batch of rows after the other. Returns `false` at what only the Arrow
     /// reader can handle or describe: a bad row, a damaged page, or a page without values.
-    pub(super) fn read(&self, take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Result<bool, Fault> {
+    ///
+    /// With `only`, it reads those rows of a row group. They are the right ones if all earlier rows can be read too.
+    pub(super) fn read(
+        &self,
+        only: Option<Range<usize>>,
+        take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+    ) -> Result<bool, Fault> {
         let source = Arc::new(self.file.file.try_clone()?);
         let mut batch = Batch::default();
         for (_, group) in self.file.row_groups() {
@@ -47,18 +55,20 @@ impl<'a> FloatLists<'a> {
                 return Ok(false);
             };
 
-            let mut reader = ColumnReaderImpl::new(chunk.column_descr_ptr(), Box::new(pages));
-            let mut rows_read = 0;
-            loop {
-                match batch.refill(&mut reader, batch_rows) {
-                    Some(0) if rows_read == group_rows => break,
-                    Some(rows @ 1..) if batch.is_matrix(rows, self.dim) => rows_read += rows,
+            let Range { start: mut row, end } = only.clone().unwrap_or(0..group_rows);
+            let Ok(mut reader) = reader_at(chunk, Box::new(pages), Start::Entry((row * self.dim) as u64))
+            else {
+                return Ok(false);
+            };
+            while row < end {
+                match batch.refill(&mut reader, batch_rows.min(end - row)) {
+                    Some(rows @ 1..) if batch.is_matrix(rows, self.dim) => row += rows,
                     _ => return Ok(false),
                 }
-                if rows_read > group_rows {
-                    return Ok(false);
-                }
                 take(bytemuck::cast_slice(&batch.values))?;
+            }
+            if end == group_rows && batch.refill(&mut reader, 1) != Some(0) {
+                return Ok(false);
             }
         }
         Ok(true)
@@ -114,7 +124,7 @@ mod tests {
         let table = RecordBatch::try_from_iter([("id", ids), ("vector", vectors)]).unwrap();
         let properties = WriterProperties::builder()
             .set_writer_version(version)
-            .set_max_row_group_row_count(Some(40))
+            .set_max_row_group_row_count(Some(60))
             .set_data_page_row_count_limit(7)
             .set_write_batch_size(7);
 

@@ -8,11 +8,15 @@ mod categories;
 mod common_schema;
 mod copy;
 mod copy_column;
+mod copy_rows;
 mod float_lists;
 mod footprint;
 mod offsets;
 mod part_column;
 mod schema;
+mod seek;
+mod shared_file;
+mod shared_scan;
 mod vector_shards;
 
 use std::fs::File;
@@ -29,6 +33,7 @@ use arrow_schema::{ArrowError, SchemaRef};
 pub(crate) use self::copy::{check_copy, copy};
 pub(crate) use self::footprint::Footprint;
 pub(crate) use self::part_column::PartColumn;
+pub(crate) use self::shared_scan::scan_on;
 pub(crate) use self::vector_shards::VectorShards;
 use super::columnar::{self, Columnar, Leaf, Split, TakeBatch};
 use super::encoding::Encoding;
@@ -71,6 +76,8 @@ pub(crate) struct ParquetFile {
     roots: Vec<usize>,
     /// The row groups that are read.
     groups: Range<usize>,
+    /// The rows of each of them, unless all are read.
+    rows: Option<Range<usize>>,
 }
 
 impl ParquetFile {
@@ -84,12 +91,32 @@ impl ParquetFile {
             if source.has_inner_columns {
                 Leaf::add_inner_columns(metadata.schema(), &mut leaves);
             }
-            let mut file = Self { file: source.open()?, metadata, leaves, roots, groups: 0..usize::MAX };
+            let mut file =
+                Self { file: source.open()?, metadata, leaves, roots, groups: 0..usize::MAX, rows: None };
             if source.has_inner_columns {
                 let fields = columnar::json_fields(&mut file)?;
                 file.leaves.extend(fields);
             }
             Ok(file)
+        })
+    }
+
+    /// A reader of a part of the same file, which does not read the footer again.
+    fn reopen(
+        &self,
+        source: &Source,
+        groups: Range<usize>,
+        rows: Option<Range<usize>>,
+    ) -> Result<Self, Fault> {
+        let Self { metadata, leaves, roots, .. } = self;
+        let file = source.open()?;
+        Ok(Self {
+            file,
+            metadata: metadata.clone(),
+            leaves: leaves.clone(),
+            roots: roots.clone(),
+            groups,
+            rows,
         })
     }
 

@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use tensor_kernels::{AlignedBuf, DenseRows, HalfKind, MappedRows, NarrowRows, NarrowType, Threads};
 
 use super::float_lists::FloatLists;
+use super::footprint::page_bytes;
+use super::seek::most_pieces;
 use super::{BATCH_BYTES, Footprint, ParquetFile};
 use crate::files::columns::{Choice, Kind};
 use crate::files::error::{Fault, without_panic};
@@ -26,6 +28,8 @@ use crate::workers::{Workers, take_front};
 
 /// A thread takes row groups of at least so many values at a time, which repays opening their file.
 const PIECE_VALUES: usize = if cfg!(test) { 1 } else { 1 << 21 };
+/// Row groups are cut until each thread has about so many pieces.
+const PIECES_PER_THREAD: usize = 3;
 /// A smaller table stays in memory, even if it may spill.
 const MIN_SPILLED_BYTES: u64 = 4 << 20;
 /// What an id takes in memory beside its stored bytes.
@@ -53,11 +57,33 @@ struct VectorShard {
     pieces: Vec<Piece>,
 }
 
-/// Consecutive row groups.
+/// Consecutive row groups, or some rows of one.
+#[derive(Clone)]
 struct Piece {
     groups: Range<usize>,
     /// Their rows in the whole table.
     rows: Range<usize>,
+    /// The first of those within the row group, if it is cut.
+    first_in_group: Option<usize>,
+    /// The most pieces that it may be cut into.
+    most_parts: usize,
+}
+
+impl Piece {
+    /// Parts of about so many rows, as far as it can be cut.
+    fn cut(&self, wanted_rows: usize) -> Vec<Self> {
+        let count = self.rows.len().div_ceil(wanted_rows).min(self.most_parts);
+        if count <= 1 {
+            return vec![self.clone()];
+        }
+        let part_rows = self.rows.len().div_ceil(count);
+        let part = |first: usize| Self {
+            rows: first..self.rows.end.min(first + part_rows),
+            first_in_group: Some(first - self.rows.start),
+            ..self.clone()
+        };
+        self.rows.clone().step_by(part_rows).map(part).collect()
+    }
 }
 
 /// Where a piece is written.
@@ -144,6 +170,7 @@ impl<'a> VectorShards<'a> {
         sampled_id_bytes: u64,
     ) -> Option<()> {
         let Extent { dim, rows: total, id_bytes, .. } = &mut self.extent;
+        let can_be_cut = FloatLists::of(file, shard.choice.components[0], *dim).is_some();
         for (position, group) in file.row_groups() {
             let rows = usize::try_from(group.num_rows()).ok()?;
             let values = group.columns().get(shard.choice.components[0])?.num_values();
@@ -164,8 +191,17 @@ impl<'a> VectorShards<'a> {
                 Some(last) if last.rows.len() * *dim < PIECE_VALUES => {
                     last.groups.end = position + 1;
                     last.rows.end = *total;
+                    last.most_parts = 1;
                 }
-                _ => shard.pieces.push(Piece { groups: position..position + 1, rows: start..*total }),
+                _ => shard.pieces.push(Piece {
+                    groups: position..position + 1,
+                    rows: start..*total,
+                    first_in_group: None,
+                    most_parts: match can_be_cut && shard.is_regular {
+                        true => most_pieces(group, page_bytes(file.metadata.metadata(), group)),
+                        false => 1,
+                    },
+                }),
             }
         }
         Some(())
@@ -201,7 +237,10 @@ impl<'a> VectorShards<'a> {
         let Some(narrow) = narrow_type(element) else {
             let mut values = AlignedBuf::<f32>::zeroed(rows * dim);
             self.fill(element, Place::Memory(bytemuck::cast_slice_mut(&mut values)), reading)?;
-            return Ok(Rows::Dense(DenseRows::new(values, rows, dim)?));
+            let workers = Workers::new(self.decoders(reading), rows * dim / PIECE_VALUES);
+            return Ok(Rows::Dense(
+                workers.run(|threads| DenseRows::checked_on(threads, values, rows, dim))?,
+            ));
         };
 
         let mut bytes = AlignedBuf::zeroed(rows * dim * element.size());
@@ -224,12 +263,40 @@ impl<'a> VectorShards<'a> {
         })
     }
 
-    /// Reads all pieces. Of several errors, it returns that of the first row.
+    fn decoders(&self, reading: &Reading) -> Threads {
+        let allowed = reading.decoder_memory / self.extent.decoder_bytes;
+        Threads::from_count(allowed.clamp(1, reading.threads.count() as u64) as usize)
+    }
+
+    /// Reads all rows. Of several errors, it returns that of the first row.
     fn fill(&mut self, element: StoredType, mut all: Place<'_>, reading: &Reading) -> Result<(), Fault> {
+        let threads = self.decoders(reading).count();
+        let piece_rows = self.extent.rows.div_ceil(PIECES_PER_THREAD * threads);
+        let is_cut = |piece: &Piece| piece.cut(piece_rows).len() > 1;
+        let cuts = threads > 1 && self.shards.iter().flat_map(|shard| &shard.pieces).any(is_cut);
+
+        // Only whole row groups can name a bad row.
+        if cuts && self.fill_in_pieces(element, &mut all, piece_rows, reading).is_ok() {
+            return Ok(());
+        }
+        self.fill_in_pieces(element, &mut all, usize::MAX, reading)
+    }
+
+    fn fill_in_pieces(
+        &mut self,
+        element: StoredType,
+        all: &mut Place<'_>,
+        piece_rows: usize,
+        reading: &Reading,
+    ) -> Result<(), Fault> {
+        let mut rest = match all {
+            Place::Memory(bytes) => Place::Memory(bytes),
+            Place::Scratch(file) => Place::Scratch(file),
+        };
         let mut tasks = Vec::new();
         for shard in &self.shards {
-            for piece in &shard.pieces {
-                let place = match &mut all {
+            for piece in shard.pieces.iter().flat_map(|piece| piece.cut(piece_rows)) {
+                let place = match &mut rest {
                     Place::Memory(rest) => {
                         Place::Memory(take_front(rest, piece.rows.len() * self.extent.row_bytes))
                     }
@@ -239,16 +306,14 @@ impl<'a> VectorShards<'a> {
             }
         }
 
-        let decoders =
-            (reading.decoder_memory / self.extent.decoder_bytes).clamp(1, tasks.len() as u64) as usize;
-        let threads = Threads::from_count(reading.threads.count().min(decoders));
+        let threads = self.decoders(reading);
         let first_bad_piece = AtomicUsize::new(usize::MAX);
         reading.control.begin(self.extent.table_bytes());
         let results = Workers::for_long_tasks(threads, tasks.len()).map(tasks, |(shard, piece, place)| {
             if first_bad_piece.load(Relaxed) < piece.rows.start {
                 return Ok(Vec::new());
             }
-            self.read_piece(shard, piece, element, place, reading).map_err(|fault| {
+            self.read_piece(shard, &piece, element, place, reading).map_err(|fault| {
                 first_bad_piece.fetch_min(piece.rows.start, Relaxed);
                 let first_row = self.context.has_parts.then_some(shard.first_row);
                 fault.in_part(&shard.source.path, &self.given, first_row)
@@ -293,7 +358,8 @@ impl<'a> VectorShards<'a> {
             reading.control.advance(bytes.len() as u64);
             Ok(())
         };
-        without_panic(|| read_rows(file, &rows, &shard.choice, &mut context, &mut write))?;
+        let only = piece.first_in_group.map(|first| first..first + piece.rows.len());
+        without_panic(|| read_rows(file, (&rows, only), &shard.choice, &mut context, &mut write))?;
         if offset == end { Ok(context.ids.unwrap_or_default()) } else { Err(changed()) }
     }
 }
@@ -304,10 +370,11 @@ fn sample_id_bytes(file: &mut ParquetFile, id: usize) -> u64 {
     head.map_or(0, |ids| (array_bytes(&ids) / ids.len().max(1)) as u64)
 }
 
-/// As [`StoredRows::read`], but faster for f32.
+/// As [`StoredRows::read`], but faster for f32, of which it can read `only` some rows. The first of a row group come with all
+/// its ids.
 fn read_rows(
     file: ParquetFile,
-    rows: &StoredRows,
+    (rows, only): (&StoredRows, Option<Range<usize>>),
     choice: &Choice,
     context: &mut Context<'_>,
     take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
@@ -317,12 +384,16 @@ fn read_rows(
     };
 
     let mut taken = 0;
-    let is_complete = lists.read(&mut |bytes| {
+    let is_complete = lists.read(only.clone(), &mut |bytes| {
         taken += bytes.len();
         take(bytes)
     })?;
     if is_complete {
-        return choice.id.map_or(Ok(()), |id| columnar::read_ids(file, id, context));
+        let id = choice.id.filter(|_| only.is_none_or(|only| only.start == 0));
+        return id.map_or(Ok(()), |id| columnar::read_ids(file, id, context));
+    }
+    if only.is_some() {
+        return Err(Fault::content("the row group cannot be read in pieces"));
     }
 
     // The Arrow reader starts again. It names a bad row, or gives the rows that are still missing.

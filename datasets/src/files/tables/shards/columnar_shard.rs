@@ -47,7 +47,9 @@ impl Shard {
             let sources = [&self.part.source];
             match self.part.encoding {
                 #[cfg(feature = "parquet")]
-                Encoding::Parquet => crate::files::tables::parquet_file::copy(&sources, &added, keep, file),
+                Encoding::Parquet => {
+                    crate::files::tables::parquet_file::copy(&sources, &added, keep, file, None)
+                }
                 // Only several parts can cause a warning.
                 _ => arrow_file::copy(&sources, &added, keep, file).map(drop),
             }

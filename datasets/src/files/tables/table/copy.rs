@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 
+use tensor_kernels::Threads;
+
 use super::whole::WholeTable;
 use super::{Part, Table};
 use crate::files::cells::field::Typed;
@@ -12,7 +14,7 @@ use crate::files::tables::encoding::{Encoding, Keep, Purpose};
 use crate::files::tables::{arrow_file, text};
 use crate::files::write::changes;
 use crate::files::write::{FileFormat, TableWriter};
-use crate::files::{Heading, LoadError};
+use crate::files::{Heading, LoadError, Reading};
 
 const UNREAD_IN_XLS: &str = "links and comments of an .xls file are not copied, and its hidden rows and columns \
                              become visible; save it as .xlsx to learn whether it has any";
@@ -34,6 +36,18 @@ impl Table {
         file: File,
         format: FileFormat,
     ) -> io::Result<Vec<String>> {
+        self.copy_within(keep, file, format, &Reading::new(Threads::default()))
+    }
+
+    /// The same within the threads and the memory of a `reading`, which change no byte.
+    #[doc(hidden)]
+    pub fn copy_within(
+        &self,
+        keep: &dyn Fn(usize) -> bool,
+        file: File,
+        format: FileFormat,
+        reading: &Reading,
+    ) -> io::Result<Vec<String>> {
         if format.check_rows(self.rows).is_err() {
             format.check_rows((0..self.rows).filter(|&row| keep(row)).count())?;
         }
@@ -44,8 +58,9 @@ impl Table {
             row += 1;
             row <= self.rows && keep(row - 1)
         };
-        let copied =
-            self.copy_rows(&mut next, file, format, &mut warnings).and_then(|()| self.check_rows(row));
+        let copied = self
+            .copy_rows(&mut next, file, format, reading, &mut warnings)
+            .and_then(|()| self.check_rows(row));
         copied.map(|()| warnings).map_err(|fault| fault.into_io_error(&self.path))
     }
 
@@ -89,11 +104,13 @@ impl Table {
         self.parts.iter().all(|part| is(&part.encoding))
     }
 
+    #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "only Parquet takes threads"))]
     fn copy_rows(
         &self,
         keep: &mut Keep<'_>,
         file: File,
         format: FileFormat,
+        reading: &Reading,
         warnings: &mut Vec<String>,
     ) -> Result<(), Fault> {
         if let Part { source, encoding: Encoding::Csv(shape) } = &self.parts[0] {
@@ -117,7 +134,7 @@ impl Table {
         match (format, &self.parts[0].encoding) {
             #[cfg(feature = "parquet")]
             (FileFormat::Parquet, _) if self.all_are(|part| matches!(part, Encoding::Parquet)) => {
-                crate::files::tables::parquet_file::copy(&sources, &whole.added, keep, file)
+                crate::files::tables::parquet_file::copy(&sources, &whole.added, keep, file, Some(reading))
             }
             #[cfg(feature = "parquet")]
             (FileFormat::Parquet, _) if let Some(types) = whole.all_array_types()? => {

@@ -133,6 +133,17 @@ impl KeptColumns {
         })
     }
 
+    /// About the memory that a writer needs for the cells of a row.
+    #[must_use]
+    pub fn row_bytes(&self, row: usize) -> usize {
+        let bytes = |(values, text): (&Values, Option<&str>)| match values {
+            Values::Texts(_) => size_of::<String>() + text.map_or(0, str::len),
+            #[cfg(feature = "parquet")]
+            Values::Arrays(column) => column.average_row_bytes(),
+        };
+        self.values.iter().zip(self.texts(row)).map(bytes).sum()
+    }
+
     /// All cells of a row as a person reads them.
     pub fn shown(&self, row: usize) -> impl Iterator<Item = String> {
         self.values.iter().zip(self.texts(row)).map(move |(values, text)| match values {

@@ -14,6 +14,7 @@ mod whole;
 use std::path::{Path, PathBuf};
 
 use arrow_schema::SchemaRef;
+use tensor_kernels::Threads;
 
 pub use self::kept::{KeepableColumns, KeptColumns};
 pub use self::keys::Keys;
@@ -128,6 +129,29 @@ impl Part {
             namesakes.nth(earlier).ok_or_else(|| Fault::column_missing_in_part(name))
         };
         wanted.iter().map(position).collect()
+    }
+
+    /// As [`scan`](Self::scan), for a caller that keeps the cells. Other threads may decode them ahead.
+    #[cfg_attr(not(feature = "parquet"), expect(unused_variables, reason = "only Parquet takes threads"))]
+    pub(crate) fn scan_on(
+        &self,
+        threads: Threads,
+        (names, wanted): (&[String], &[usize]),
+        purpose: Purpose,
+        warnings: &mut Vec<String>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), Fault> {
+        #[cfg(feature = "parquet")]
+        if matches!(self.encoding, Encoding::Parquet) {
+            return super::parquet_file::scan_on(
+                threads,
+                &self.source,
+                &self.positions(names, wanted)?,
+                purpose,
+                visit,
+            );
+        }
+        self.scan(names, wanted, purpose, warnings, visit)
     }
 
     /// Reads the `wanted` ones of `names`.

@@ -104,8 +104,7 @@ fn dedupe(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs, reason: &str
     removal.finish_loaded(&result, outputs, summary)?;
     drop(result);
 
-    // The process is about to end, and one thread would free millions of texts one by one.
-    std::mem::forget(input.texts.take());
+    input.drop_at_exit();
     Ok(())
 }
 

@@ -1,9 +1,8 @@
 //! `pairs` on one or two files that are loaded.
 
-use tensor_datasets::files::write::Cell;
 use tensor_datasets::tasks::corpus::Corpus;
 use tensor_datasets::tasks::report::Histogram;
-use tensor_datasets::tasks::{self, Links, Tables};
+use tensor_datasets::tasks::{self, Links, LongTexts, Tables};
 use tensor_kernels::{Control, ScoredPair};
 
 use super::outputs::{Outputs, Tally, announce_unmatched};
@@ -12,19 +11,29 @@ use crate::commands::files::comparison::Comparison;
 use crate::commands::files::copy;
 use crate::commands::files::input::Input;
 use crate::commands::files::labels::Labels;
-use crate::commands::files::results::{Results, Side, integer};
+use crate::commands::files::results::{Results, ScoredRow, Side};
 use crate::commands::files::shards::{NUMBERING_SHARE, ShardFolder};
 use crate::exit::Failure;
 use crate::progress::Progress;
 
 /// The `corpus` is needed to write shards.
 pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> Result<(), Failure> {
+    let (mut left, right) = job.loading().load(job.config)?;
+    let long_texts = if job.args.groups { groups::prepare_texts(job, &mut left)? } else { None };
+    compare(job, (&left, right.as_ref()), long_texts.as_ref(), corpus, outputs)?;
+    std::iter::once(left).chain(right).for_each(Input::drop_at_exit);
+    Ok(())
+}
+
+fn compare(
+    job: &Job<'_>,
+    (left, right): (&Input, Option<&Input>),
+    long_texts: Option<&LongTexts>,
+    corpus: Option<&Corpus>,
+    outputs: Outputs,
+) -> Result<(), Failure> {
     let &Job { config, args, criteria, .. } = job;
     let Outputs { out, report, unmatched, shards } = outputs;
-    let (mut left, right) = job.loading().load(config)?;
-    let long_texts = if args.groups { groups::prepare_texts(job, &mut left)? } else { None };
-    let left = &left;
-    let right = right.as_ref();
     let inputs: Vec<_> = std::iter::once(left).chain(right).collect();
     let blocks =
         args.block.for_pairs(config, left, right.map(|input| (input, &*args.differences.query_block)))?;
@@ -34,7 +43,7 @@ pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> R
 
     let searched = right.unwrap_or(left);
     if args.groups {
-        return groups::run(job, left, long_texts.as_ref(), &blocks, [out, report]);
+        return groups::run(job, left, long_texts, &blocks, [out, report]);
     }
 
     let left_labels = Labels::choose(left, args.label.as_deref(), report.is_some())?;
@@ -47,9 +56,8 @@ pub(super) fn run(job: &Job<'_>, corpus: Option<&Corpus>, outputs: Outputs) -> R
 
     let mut tally = Tally::new(job, sides.map(|side| side.input.rows()));
     let mut emit = |ScoredPair { left, right, score }| {
-        let [left, right] = [left, right].map(|row| row as usize);
-        tally.add(left, right, score);
-        results.push(&[integer(left), integer(right), Cell::Float(score)])
+        tally.add(left as usize, right as usize, score);
+        results.push_scored(ScoredRow { numbers: [left, right, 0], score })
     };
     let too_many =
         |_| left.failure("--one-to-one: the pairs do not fit in memory; choose a stricter threshold");

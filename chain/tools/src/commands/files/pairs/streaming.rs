@@ -96,7 +96,7 @@ impl<'a> Plan<'a> {
         let finding =
             monitor.control.part(if job.args.unmatched_left.is_some() { FINDING_SHARE } else { 1.0 });
         match corpus.find_pairs(&mut others, &self.options, self.criteria, self.score, &finding) {
-            Ok(found) => self.write(job, &found, others, outputs, monitor).map(|()| None),
+            Ok(found) => self.write(job, corpus, &found, others, outputs, monitor).map(|()| None),
             Err(error) => Ok(Some((error, outputs))),
         }
     }
@@ -104,6 +104,7 @@ impl<'a> Plan<'a> {
     fn write(
         &self,
         job: &Job<'_>,
+        corpus: &Corpus,
         found: &Pairing<'_>,
         others: Texts,
         outputs: Outputs,
@@ -128,7 +129,7 @@ impl<'a> Plan<'a> {
             let PairedRow { row, partners, .. } = paired.map_err(|error| job.failure(error))?;
             partners.into_iter().for_each(|(other, score)| tally.add(row.number, other, score));
         }
-        write_unmatched(job, found, &tally, (left_file.as_ref(), shards.as_ref()), &monitor)?;
+        write_unmatched(job, corpus, found, &tally, (left_file.as_ref(), shards.as_ref()), &monitor)?;
         left.warnings = monitor.finish();
 
         let has_ids = [left.id_column.is_some(), right.ids().is_some()];
@@ -204,6 +205,7 @@ fn list(
 /// Writes the rows of the corpus that are in no pair, to a file or to shards.
 fn write_unmatched(
     job: &Job<'_>,
+    corpus: &Corpus,
     found: &Pairing<'_>,
     tally: &Tally,
     output: (Option<&Destination>, Option<&ShardFolder>),
@@ -215,7 +217,8 @@ fn write_unmatched(
         (Some(file), _) => {
             let table = found.table().map_err(failure)?;
             let stays = Vec::from_iter(is_matched.iter().map(|is_matched| !is_matched));
-            (file.write_table(&table, &stays, &monitor.control)?, file.name())
+            let reading = corpus.reading(&monitor.control);
+            (file.write_table(&table, &stays, &reading)?, file.name())
         }
         (None, Some(shards)) => {
             let written =

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use serde::Serialize;
+use tensor_datasets::tasks::restored_row;
 use tensor_kernels::{DenseView, Int8Mode, Int8Rows, KernelError, Kernels, RunInfo};
 
 /// Values that are centred at a time.
@@ -65,16 +66,7 @@ impl Codes {
 
     /// The values that a row stands for.
     pub(super) fn restored(&self, row: usize) -> impl Iterator<Item = f64> {
-        let code_at_offset = match self.rows.mode() {
-            Int8Mode::Symmetric => 0.0,
-            Int8Mode::MinMax => f64::from(i8::MIN),
-        };
-        let scale = self.rows.scales()[row];
-        let dim = self.rows.dim();
-        self.rows.codes()[row * dim..][..dim].iter().enumerate().map(move |(column, &code)| {
-            let offset = self.centre.as_ref().map_or(scale.offset, |centre| centre[column]);
-            f64::from(offset) + (f64::from(code) - code_at_offset) * f64::from(scale.scale)
-        })
+        restored_row(&self.rows, self.centre.as_deref(), row)
     }
 
     /// Of the codes, scales, offsets and centre.

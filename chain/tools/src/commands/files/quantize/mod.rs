@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 use tensor_datasets::files::write::{FileFormat, write_int8_around};
-use tensor_kernels::DenseView;
+use tensor_datasets::tasks::largest_error;
 
 use self::codes::{Codes, Mode};
 use self::recall::{NEIGHBOURS, Recall, RecallSample};
@@ -112,7 +112,7 @@ pub(super) fn run(config: &Config, args: &QuantizeArgs) -> Result<(), Failure> {
         let copies = if mode == Mode::Centred { 2 } else { 1 };
         input.check_memory(rows.rows() as u64 * (copies * rows.dim() as u64 + 8), "the int8 codes")?;
         let codes = Codes::new(&kernels, rows, mode)?;
-        let error = largest_error(rows, &codes);
+        let error = largest_error(rows, &codes.rows, codes.centre.as_deref(), config.threads);
         Ok((mode, recall, codes, error))
     })?;
     out.write(|file| write_int8_around(file, &codes.rows, codes.centre.as_deref(), input.ids()))?;
@@ -136,18 +136,4 @@ pub(super) fn run(config: &Config, args: &QuantizeArgs) -> Result<(), Failure> {
         out,
     };
     Ok(output::answer(config.output, &report)?)
-}
-
-/// The largest error of any value, and its row.
-fn largest_error(rows: DenseView<'_>, codes: &Codes) -> (f64, usize) {
-    let mut largest = (0.0, 0);
-    for (row, values) in rows.iter().enumerate() {
-        for (&value, restored) in values.iter().zip(codes.restored(row)) {
-            let error = (f64::from(value) - restored).abs();
-            if error > largest.0 {
-                largest = (error, row);
-            }
-        }
-    }
-    largest
 }

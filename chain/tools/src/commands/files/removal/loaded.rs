@@ -58,9 +58,10 @@ impl Removal<'_> {
         control: &Control,
     ) -> Result<Source<'a>, Failure> {
         outputs.check_dropped_rows(duplicates.removed().count())?;
+        let reading = copy::reading(self.config, corpus, control);
         let corpus = corpus.filter(|_| self.args.flag_for_shards().is_some());
         let stays = copy::staying_rows(input, duplicates.removed().map(|(row, _)| row))?;
-        let shards = outputs.kept.write_loaded(self.config, (input, corpus), &stays, control)?;
+        let shards = outputs.kept.write_loaded(self.config, (input, corpus), &stays, &reading)?;
         Ok(Source { input, shards })
     }
 

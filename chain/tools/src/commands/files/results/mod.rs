@@ -1,20 +1,24 @@
 //! Streams the result rows of a command to `--out` or to stdout, and prints the final report.
 
+mod layout;
+mod scored;
+
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-use std::fs::File;
-use std::hint::black_box;
-use std::io;
 use std::path::Path;
 
 use serde::Serialize;
+use tensor_datasets::files::Heading;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, Record, TableWriter};
-use tensor_datasets::files::{Heading, KeptColumns};
 
+use self::layout::Layout;
+pub(super) use self::layout::Side;
+use self::scored::Pieces;
+pub(super) use self::scored::ScoredRow;
 use super::destination::Destination;
 use super::input::{Description, Input};
 use crate::config::{Config, Format};
-use crate::exit::{Exit, Failure, OutputError};
+use crate::exit::{Failure, OutputError};
 use crate::format::{counted, grouped, significant};
 use crate::{notice, output};
 
@@ -25,23 +29,11 @@ const PREVIEW_ID_CHARS: usize = 40;
 /// JSON for stdout is flushed at this size.
 const JSON_BUFFER_BYTES: usize = 64 << 10;
 
-/// A column of the result that names rows of an input. Their ids, texts and kept cells follow in further columns.
-#[derive(Clone, Copy)]
-pub(super) struct Side<'a> {
-    /// Position of the column.
-    pub(super) column: usize,
-    /// The columns of the ids and of the texts. What precedes `id` also precedes the names of kept columns.
-    pub(super) names: [&'static str; 2],
-    pub(super) input: &'a Input,
-}
-
-/// The result table of a command. Keeps only its first rows in memory.
+/// The result table of a command. Its memory does not grow with its rows.
 pub struct Results<'a> {
-    columns: Vec<Column>,
-    sides: Vec<Side<'a>>,
-    /// Ids and texts, each with the column that holds their row.
-    labels: Vec<(usize, &'a [String])>,
-    kept: Kept,
+    layout: Layout<'a>,
+    /// Only for a file.
+    pieces: Pieces,
     /// Reused for every row.
     cells: Vec<Cell<'a>>,
     sink: Sink,
@@ -57,75 +49,6 @@ pub struct Results<'a> {
 
 /// Gives a complete output its name.
 type Commit = Box<dyn FnOnce() -> Result<(), Failure>>;
-
-/// The columns of `--keep`.
-#[derive(Default)]
-struct Kept {
-    headings: Vec<Heading>,
-    files: Vec<KeptColumns>,
-    /// The column that holds a row's number in its file, and the position of that file.
-    sides: Vec<(usize, usize)>,
-}
-
-impl Kept {
-    /// Of two files, each gives the columns that it has.
-    fn read(
-        keep: &[String],
-        sides: &[Side<'_>],
-        taken: &[Column],
-        format: Option<FileFormat>,
-    ) -> Result<Self, Failure> {
-        let mut kept = Self::default();
-        let mut unknown = keep.to_vec();
-        for (at, side) in sides.iter().enumerate() {
-            let Some(table) = side.input.table.as_ref().filter(|_| !keep.is_empty()) else { continue };
-            if at == 0 || !std::ptr::eq(side.input, sides[0].input) {
-                let columns = table.keepable_columns(keep)?;
-                let names = columns.names();
-                let is_all = keep == ["all"];
-                unknown.retain(|name| !is_all && !names.contains(name));
-                // The last file is asked for the names that none has, so that its error lists its columns.
-                let is_last = sides[at..].iter().all(|later| std::ptr::eq(later.input, side.input));
-                let is_wanted = |name: &&String| names.contains(name) || (is_last && unknown.contains(name));
-                let wanted =
-                    if is_all { names.clone() } else { keep.iter().filter(is_wanted).cloned().collect() };
-                kept.files.push(columns.read(&wanted, format)?);
-                unknown.retain(|name| !wanted.contains(name));
-            }
-            let file = kept.files.len() - 1;
-            kept.sides.push((side.column, file));
-            let first = kept.headings.len();
-            kept.headings.extend_from_slice(kept.files[file].headings());
-            let prefix = side.names[0].trim_end_matches("id");
-            kept.headings[first..].iter_mut().for_each(|heading| heading.name.insert_str(0, prefix));
-        }
-        Heading::make_distinct(
-            &mut kept.headings,
-            &taken.iter().map(|column| column.name).collect::<Vec<_>>(),
-        );
-        let Some(name) = unknown.first() else { return Ok(kept) };
-        let reason =
-            if kept.files.is_empty() { "an array has no named columns" } else { "no file has this column" };
-        Err(Failure::new(Exit::Usage, format!("--keep {name}: {reason}")))
-    }
-
-    fn of(&self, cells: &[Cell<'_>]) -> Vec<Option<&str>> {
-        self.sides.iter().flat_map(|&(column, file)| self.files[file].texts(row_in(cells, column))).collect()
-    }
-
-    fn shown(&self, cells: &[Cell<'_>]) -> Vec<String> {
-        self.sides.iter().flat_map(|&(column, file)| self.files[file].shown(row_in(cells, column))).collect()
-    }
-
-    fn writer(&self, file: File, format: FileFormat, columns: &[Column]) -> io::Result<TableWriter> {
-        let sides = Vec::from_iter(self.sides.iter().map(|&(column, file)| (column, &self.files[file])));
-        KeptColumns::writer(file, format, columns, &self.headings, &sides)
-    }
-}
-
-fn row_in(cells: &[Cell<'_>], column: usize) -> usize {
-    if let Cell::Integer(row) = cells[column] { row as usize } else { 0 }
-}
 
 /// Where all rows go.
 enum Sink {
@@ -148,26 +71,18 @@ impl<'a> Results<'a> {
         sides: &[Side<'a>],
         keep: &[String],
     ) -> Result<Self, Failure> {
-        let mut columns = columns.to_vec();
-        let mut labels = Vec::new();
-        for (kind, of) in [Input::ids, Input::texts].into_iter().enumerate() {
-            for (side, values) in sides.iter().filter_map(|side| Some((side, of(side.input)?))) {
-                columns.push(Column::new(side.names[kind], ColumnType::Text));
-                labels.push((side.column, values));
-            }
-        }
         let format = out
             .as_ref()
             .map(Destination::format)
             .or((config.output == Format::Json).then_some(FileFormat::JsonLines));
-        let kept = Kept::read(keep, sides, &columns, format)?;
+        let layout = Layout::new(columns, sides, keep, format)?;
         if let Some((format, side)) = format.zip(sides.first()) {
-            side.input.add_warnings(config, Heading::warnings(&kept.headings, format));
+            side.input.add_warnings(config, Heading::warnings(&layout.kept.headings, format));
         }
         let is_stdout_taken = out.as_ref().is_some_and(Destination::is_piped);
         let sink = match (out, config.output) {
             (Some(out), _) => {
-                let table = out.write(|file| kept.writer(file, out.format(), &columns))?;
+                let table = out.write(|file| layout.kept.writer(file, out.format(), &layout.columns))?;
                 Sink::File(Box::new(out), table)
             }
             (None, Format::Json) => Sink::Json(b"{\n  \"results\": [".to_vec()),
@@ -175,10 +90,8 @@ impl<'a> Results<'a> {
         };
 
         Ok(Self {
-            columns,
-            sides: sides.to_vec(),
-            labels,
-            kept,
+            layout,
+            pieces: Pieces::new(config.threads),
             cells: Vec::new(),
             sink,
             flag: "out",
@@ -232,25 +145,22 @@ impl<'a> Results<'a> {
         }
     }
 
-    /// Loads the ids, texts and kept cells of the rows that the next results name in `column`. They are scattered in
-    /// memory, and here the processor waits for all of them at once.
-    pub(super) fn prefetch(&self, column: usize, rows: impl Iterator<Item = usize> + Clone) {
-        let touch = |text: &str| black_box(text.as_bytes().first().copied());
-        for (_, labels) in self.labels.iter().filter(|(at, _)| *at == column) {
-            for row in rows.clone() {
-                touch(&labels[row]);
+    /// As [`push`](Self::push), and faster for millions of rows. A result must not get rows in both ways.
+    #[inline]
+    pub(super) fn push_scored(&mut self, row: ScoredRow) -> Result<(), Failure> {
+        if self.preview.len() < PREVIEW_ROWS || matches!(self.sink, Sink::Json(_)) {
+            let mut cells = Vec::new();
+            row.write_cells(&self.layout, &mut cells);
+            if !matches!(self.sink, Sink::File(..)) {
+                return self.push_complete(&cells);
             }
+            self.add_to_preview(&cells);
         }
-
-        let side = self.sides.iter().find(|side| side.column == column);
-        let kept = self.kept.sides.iter().find(|(at, _)| *at == column);
-        if let Some((side, &(_, file))) = side.zip(kept) {
-            for row in rows {
-                for cell in self.kept.files[file].texts(side.input.number(row)).flatten() {
-                    touch(cell);
-                }
-            }
+        if let Sink::File(out, table) = &mut self.sink {
+            self.pieces.push(row, &self.layout, table).map_err(|error| out.failure(error))?;
         }
+        self.count += 1;
+        Ok(())
     }
 
     /// Appends a row. Here the rows of the sides get their numbers in the file, and their ids, texts and kept cells.
@@ -258,11 +168,7 @@ impl<'a> Results<'a> {
         let mut cells = std::mem::take(&mut self.cells);
         cells.clear();
         cells.extend_from_slice(numbers);
-        for side in &self.sides {
-            cells[side.column] = integer(side.input.number(row_in(numbers, side.column)));
-        }
-        cells
-            .extend(self.labels.iter().map(|&(column, labels)| Cell::Text(&labels[row_in(numbers, column)])));
+        self.layout.complete(&mut cells);
 
         let pushed = self.push_complete(&cells);
         self.cells = cells;
@@ -271,17 +177,13 @@ impl<'a> Results<'a> {
 
     /// Appends a row that has its ids and texts already.
     pub(super) fn push_complete(&mut self, cells: &[Cell<'_>]) -> Result<(), Failure> {
-        let kept = self.kept.of(cells);
-        if self.preview.len() < PREVIEW_ROWS {
-            let shown = self.kept.shown(cells);
-            let kept = shown.iter().map(|text| Cell::Text(text));
-            self.preview.push(cells.iter().copied().chain(kept).map(preview_text).collect());
-        }
+        self.add_to_preview(cells);
+        let kept = self.layout.kept.of(cells);
         match &mut self.sink {
             Sink::File(out, table) => table.row_with(cells, &kept).map_err(|error| out.failure(error))?,
             Sink::Json(buffer) => {
                 buffer.extend_from_slice(if self.count == 0 { b"\n    " } else { b",\n    " });
-                let record = Record::new(&self.columns, cells).with(&self.kept.headings, &kept);
+                let record = Record::new(&self.layout.columns, cells).with(&self.layout.kept.headings, &kept);
                 serde_json::to_writer(&mut *buffer, &record).map_err(OutputError::Json)?;
                 if buffer.len() >= JSON_BUFFER_BYTES {
                     output::bytes(buffer)?;
@@ -292,6 +194,14 @@ impl<'a> Results<'a> {
         }
         self.count += 1;
         Ok(())
+    }
+
+    fn add_to_preview(&mut self, cells: &[Cell<'_>]) {
+        if self.preview.len() < PREVIEW_ROWS {
+            let shown = self.layout.kept.shown(cells);
+            let kept = shown.iter().map(|text| Cell::Text(text));
+            self.preview.push(cells.iter().copied().chain(kept).map(preview_text).collect());
+        }
     }
 
     /// Whether the preview is full, and there is no other output.
@@ -320,15 +230,19 @@ impl<'a> Results<'a> {
         inputs: Vec<Description>,
         summary: impl Display + Serialize,
     ) -> Result<(), Failure> {
-        let Self { columns, kept, sink, flag, companions, is_stdout_taken, preview, count, .. } = self;
-        let own = columns.iter().map(|column| (column.name.to_owned(), column.kind == ColumnType::Text));
-        let kept = kept.headings.iter().map(|heading| (preview_text(Cell::Text(&heading.name)), true));
+        let Self { layout, mut pieces, sink, flag, companions, is_stdout_taken, preview, count, .. } = self;
+        let own =
+            layout.columns.iter().map(|column| (column.name.to_owned(), column.kind == ColumnType::Text));
+        let kept = layout.kept.headings.iter().map(|heading| (preview_text(Cell::Text(&heading.name)), true));
         let columns = own.chain(kept).collect();
         let file = BTreeMap::from([(flag, None)]);
         let mut report = Report { inputs, summary, count, file, columns, preview };
         match sink {
-            Sink::File(out, table) => {
-                table.finish().map_err(|error| out.failure(error))?;
+            Sink::File(out, mut table) => {
+                pieces
+                    .flush(&layout, &mut table)
+                    .and_then(|()| table.finish())
+                    .map_err(|error| out.failure(error))?;
                 report.file.insert(flag, Some(out.commit()?));
                 companions.into_iter().try_for_each(|commit| commit())?;
             }
