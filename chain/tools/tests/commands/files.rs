@@ -369,6 +369,7 @@ fn quantize_centres_the_columns_if_symmetric_codes_lose_neighbours() {
     let report = quantize("shifted.npy");
     assert!(by_l2(&report) > 0.97 && report["mode"] == "centred", "{report}");
     dir.fails("convert int8.npz --column codes --out back.npy", 2, "centred_codes");
+    dir.fails("index build int8.npz --dtype int8 --out a.index", 1, "use --dtype float16");
     let restored = matrix_in(&dir, "int8.npz", &[]);
     for (got, given) in restored.iter().flatten().zip(rows(50.0).as_flattened()) {
         assert!((got - given).abs() < 0.005, "{got} for {given}");

@@ -5,7 +5,7 @@ use foldhash::HashSet;
 /// The characters that a page shows of a row.
 pub const LABEL_CHARS: usize = 300;
 /// Of a longer text, a page shows the start and a passage that its partner lacks. That is sought in so many characters.
-const SEARCHED_CHARS: usize = 100_000;
+const SEARCHED_CHARS: u16 = u16::MAX;
 /// The words of such a passage, and those that are shown before it.
 const PASSAGE_WORDS: usize = 3;
 const CONTEXT_WORDS: usize = 4;
@@ -14,7 +14,7 @@ const CONTEXT_WORDS: usize = 4;
 #[must_use]
 pub fn label(number: usize, id: Option<&str>, content: &str) -> String {
     let name = id.map_or_else(|| format!("row {number}"), str::to_owned);
-    if content.is_empty() { name } else { format!("{name}: {content:.SEARCHED_CHARS$}") }
+    if content.is_empty() { name } else { format!("{name}: {content:.0$}", usize::from(SEARCHED_CHARS)) }
 }
 
 /// The same for a row of an older corpus, which has this label there.
@@ -36,18 +36,18 @@ pub fn shortened(label: &str) -> String {
     if start.len() < label.len() { start + "…" } else { start }
 }
 
-/// The same, followed by the first later passage that the `other` label lacks. Near copies often begin alike.
+/// The same, followed by the first passage that the `other` label lacks if that comes later. Near copies often begin alike.
 pub(super) fn shortened_beside(label: &str, other: &str) -> String {
     let start = shortened(label);
     let Some((shown_bytes, _)) = label.char_indices().nth(LABEL_CHARS) else { return start };
-    // So that it has some of the context, and what straddles the cut.
     let shown_words = label[..shown_bytes].split_whitespace().count().saturating_sub(PASSAGE_WORDS);
 
     let [words, other_words] = [label, other].map(|label| Vec::from_iter(label.split_whitespace()));
     let shared = HashSet::from_iter(other_words.windows(PASSAGE_WORDS));
-    let mut passages = words.windows(PASSAGE_WORDS).enumerate().skip(shown_words.max(CONTEXT_WORDS));
+    // The first words name the row.
+    let mut passages = words.windows(PASSAGE_WORDS).enumerate().skip(CONTEXT_WORDS);
     match passages.find(|(_, passage)| !shared.contains(passage)) {
-        Some((at, _)) if other.chars().nth(LABEL_CHARS).is_some() => {
+        Some((at, _)) if at >= shown_words => {
             format!("{start} [differs here:] …{}", shortened(&words[at - CONTEXT_WORDS..].join(" ")))
         }
         _ => start,

@@ -39,11 +39,14 @@ struct Values {
     numbers: Vec<u32>,
     /// Whether the cell begins with a number and has more than numbers, as `12 oz` does.
     is_quantity: bool,
+    /// Whether the cell is neither empty nor long, so that one more number names something else, as in `Toy Story 2`.
+    is_name: bool,
 }
 
 impl Values {
     fn agree_with(&self, other: &Self) -> bool {
-        if (self.is_quantity || other.is_quantity) && self.numbers != other.numbers {
+        let needs_equal_numbers = self.is_quantity || other.is_quantity || self.is_name && other.is_name;
+        if needs_equal_numbers && self.numbers != other.numbers {
             return false;
         }
         is_subset(&self.ascending, &other.ascending) || is_subset(&other.ascending, &self.ascending)
@@ -116,7 +119,8 @@ impl<'a> Records<'a> {
         ascending.extend(&numbers);
         ascending.sort_unstable();
         let begins_with_number = folded.chars().find(|&c| is_alphanumeric(c)).is_some_and(is_numeric);
-        Values { ascending, numbers, is_quantity: begins_with_number && !has_only_numbers }
+        let is_name = folded.contains(is_alphanumeric) && is_short(folded);
+        Values { ascending, numbers, is_quantity: begins_with_number && !has_only_numbers, is_name }
     }
 
     fn fold(&self, cell: &str) -> String {
@@ -140,11 +144,15 @@ impl<'a> Records<'a> {
     }
 }
 
+fn is_short(cell: &str) -> bool {
+    cell.chars().nth(LONG_TEXT_CHARS).is_none()
+}
+
 /// A near copy of a long text may have other words, and comparing them all would take quadratic time.
 fn words_of_short_cells(folded: &[String]) -> Words {
     let mut words = Words::default();
     for (column, cell) in folded.iter().enumerate() {
-        if cell.chars().nth(LONG_TEXT_CHARS).is_none() {
+        if is_short(cell) {
             words.add_cell(column, cell);
         }
     }
@@ -208,6 +216,8 @@ mod tests {
             ("Acme|Drill X100", "Acme|Drill X200"),
             ("Wrangler 4dr 4X4", "Wrangler 2dr 4X4"),
             ("Wrangler 4X4", "Wrangler 4X2"),
+            ("Toy Story", "Toy Story 2"),
+            ("Porsche|Panamera S", "Porsche|Panamera 4S"),
         ]);
     }
 
@@ -216,7 +226,7 @@ mod tests {
         assert_duplicates(&[
             ("BOLOGNA|12 OZ", "Bologna|12oz."),
             ("BOLOGNA|1.5 LB", "BOLOGNA|1,5 lb"),
-            ("Bologna 12", "Bologna"),
+            ("Acme|Drill X100", "Acme|"),
             ("Ada Byron|1815-12-10|4021", "Ada Byron|1815-12-01|4012"),
         ]);
     }

@@ -20,7 +20,7 @@ struct Step {
 }
 
 /// A walk goes on from where it has ended, whereas lists are read again.
-const GRAPH_STEPS: [Step; 2] = [Step { share: 0.94, factor: 4 }, Step { share: 0.99, factor: 12 }];
+const GRAPH_STEPS: [Step; 2] = [Step { share: 0.96, factor: 3 }, Step { share: 0.99, factor: 10 }];
 const LIST_STEPS: [Step; 2] = [Step { share: 0.95, factor: 2 }, Step { share: 0.99, factor: 4 }];
 /// An exact search begins beyond all calibration queries, by this share of the way from the last step to the farthest.
 const EXACT_MARGIN: f64 = 0.25;

@@ -45,14 +45,14 @@ pub(super) fn dictionary(group: &dyn RowGroupReader, column: usize) -> Result<Ve
 pub(super) fn copy(
     group: &dyn RowGroupReader,
     column: usize,
-    start: Start,
+    mut start: Start,
     kept: &[bool],
     written: ColumnDescPtr,
     to: &mut SerializedRowGroupWriter<'_, impl Write + Send>,
 ) -> Result<Start> {
     let mut categories = Categories::new(&dictionary(group, column)?);
     let pages = group.get_column_page_reader(column)?;
-    let mut from = reader_at::<ByteArrayType>(group.metadata().column(column), pages, start)?;
+    let mut from = reader_at::<ByteArrayType>(group.metadata().column(column), pages, &mut start)?;
     for kept in kept.chunks(MAX_MEASURED_ROWS) {
         let mut values = Vec::new();
         let mut levels = Vec::new();

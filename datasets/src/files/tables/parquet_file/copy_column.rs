@@ -55,7 +55,7 @@ fn copy_typed<T: DataType>(
     let most_rows = batch_rows(chunk, group.metadata().num_rows() as usize);
     let is_measured = shares_prefixes(chunk);
     let mut batch_rows = if is_measured { most_rows.min(MIN_BATCH_ROWS) } else { most_rows };
-    let mut from = reader_at::<T>(chunk, group.get_column_page_reader(source.column)?, position)?;
+    let mut from = reader_at::<T>(chunk, group.get_column_page_reader(source.column)?, &mut position)?;
 
     let mut values = Vec::new();
     let mut levels = Levels::default();

@@ -93,9 +93,8 @@ impl PartCopy<'_> {
                     group.append_to(file)
                 }
                 _ if kept.contains(&true) => self.append(piece, &kept, &mut starts, file),
-                // Nothing was read, so only the numbers of the next rows are known.
                 _ => {
-                    starts = vec![Start::Row(piece.first_in_group + piece.rows); starts.len()];
+                    starts.iter_mut().for_each(|start| *start = start.skipping(piece.rows));
                     Ok(())
                 }
             }

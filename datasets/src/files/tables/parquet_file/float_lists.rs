@@ -56,7 +56,8 @@ impl<'a> FloatLists<'a> {
             };
 
             let Range { start: mut row, end } = only.clone().unwrap_or(0..group_rows);
-            let Ok(mut reader) = reader_at(chunk, Box::new(pages), Start::Entry((row * self.dim) as u64))
+            let Ok(mut reader) =
+                reader_at(chunk, Box::new(pages), &mut Start::Entry((row * self.dim) as u64))
             else {
                 return Ok(false);
             };

@@ -20,6 +20,11 @@ pub(super) enum Start {
     /// The library counts the rows before it. For lists, it may have to decode them.
     Row(usize),
     Entry(u64),
+    /// So many rows after an entry.
+    Later {
+        entry: u64,
+        rows: usize,
+    },
 }
 
 impl Start {
@@ -31,8 +36,17 @@ impl Start {
     /// The start of the next piece.
     pub(super) const fn after(self, rows: usize, entries: u64) -> Self {
         match self {
-            Self::Row(row) => Self::Row(row + rows),
             Self::Entry(entry) => Self::Entry(entry + entries),
+            _ => self.skipping(rows),
+        }
+    }
+
+    /// The same after rows that have not been read.
+    pub(super) const fn skipping(self, rows: usize) -> Self {
+        match self {
+            Self::Row(row) => Self::Row(row + rows),
+            Self::Entry(entry) => Self::Later { entry, rows },
+            Self::Later { entry, rows: earlier } => Self::Later { entry, rows: earlier + rows },
         }
     }
 }
@@ -62,31 +76,44 @@ pub(super) fn most_pieces(group: &RowGroupMetaData, page_bytes: u64) -> usize {
     ((all / piece_bytes) as usize).min(rows).max(1)
 }
 
-/// A reader whose next row is the one at `start`.
+/// A reader whose next row is the one at `start`. A start some rows after an entry becomes an entry.
 pub(super) fn reader_at<T: DataType>(
     chunk: &ColumnChunkMetaData,
-    mut pages: Box<dyn PageReader>,
-    start: Start,
+    pages: Box<dyn PageReader>,
+    start: &mut Start,
 ) -> Result<ColumnReaderImpl<T>> {
-    let no_such_row = || ParquetError::General("a column ends early".to_owned());
-    let entry = match start {
-        Start::Row(0) | Start::Entry(0) => return Ok(ColumnReaderImpl::new(chunk.column_descr_ptr(), pages)),
+    match *start {
         Start::Row(row) => {
             let mut reader = ColumnReaderImpl::new(chunk.column_descr_ptr(), pages);
-            return (reader.skip_records(row)? == row).then_some(reader).ok_or_else(no_such_row);
+            (reader.skip_records(row)? == row).then_some(reader).ok_or_else(no_such_row)
         }
-        Start::Entry(entry) => entry,
-    };
+        Start::Entry(entry) => reader_at_entry(chunk, pages, entry),
+        Start::Later { mut entry, rows } => {
+            let mut reader = reader_at_entry(chunk, pages, entry)?;
+            let mut passed = PassedRow::default();
+            for _ in 0..rows {
+                entry += passed.read(&mut reader)?;
+            }
+            *start = Start::Entry(entry);
+            Ok(reader)
+        }
+    }
+}
 
+fn reader_at_entry<T: DataType>(
+    chunk: &ColumnChunkMetaData,
+    mut pages: Box<dyn PageReader>,
+    entry: u64,
+) -> Result<ColumnReaderImpl<T>> {
     let mut dictionary = None;
-    let mut passed = 0;
-    loop {
+    let mut position = 0;
+    while position < entry {
         let page = pages.peek_next_page()?.ok_or_else(no_such_row)?;
         match page.num_levels {
             _ if page.is_dict => dictionary = pages.get_next_page()?,
-            Some(entries) if passed + entries as u64 <= entry => {
+            Some(entries) if position + entries as u64 <= entry => {
                 pages.skip_next_page()?;
-                passed += entries as u64;
+                position += entries as u64;
             }
             _ => break,
         }
@@ -95,19 +122,37 @@ pub(super) fn reader_at<T: DataType>(
     // The page may begin inside a row, whose rest counts as one.
     let mut reader =
         ColumnReaderImpl::new(chunk.column_descr_ptr(), Box::new(LaterPages { dictionary, pages }));
-    let mut definition = Vec::new();
-    let mut repetition = Vec::new();
-    let mut values = Vec::new();
-    while passed < entry {
+    let mut passed = PassedRow::default();
+    while position < entry {
+        position += passed.read(&mut reader)?;
+    }
+    (position == entry).then_some(reader).ok_or_else(no_such_row)
+}
+
+fn no_such_row() -> ParquetError {
+    ParquetError::General("a column ends early".to_owned())
+}
+
+/// The buffers for a row that is only counted.
+#[derive(Default)]
+struct PassedRow<V> {
+    definition: Vec<i16>,
+    repetition: Vec<i16>,
+    values: Vec<V>,
+}
+
+impl<V> PassedRow<V> {
+    /// Returns the entries of the next row.
+    fn read<T: DataType<T = V>>(&mut self, reader: &mut ColumnReaderImpl<T>) -> Result<u64> {
+        let Self { definition, repetition, values } = self;
         definition.clear();
         repetition.clear();
         values.clear();
-        match reader.read_records(1, Some(&mut definition), Some(&mut repetition), &mut values)? {
-            (_, _, 0) => break,
-            (_, _, entries) => passed += entries as u64,
+        match reader.read_records(1, Some(definition), Some(repetition), values)? {
+            (_, _, 0) => Err(no_such_row()),
+            (_, _, entries) => Ok(entries as u64),
         }
     }
-    (passed == entry).then_some(reader).ok_or_else(no_such_row)
 }
 
 /// The dictionary of a column, and then its pages from one on.

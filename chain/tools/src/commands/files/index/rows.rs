@@ -63,10 +63,12 @@ pub(super) fn index_of(
     let Some(values) = input.view().dense() else {
         return Err(input.failure("an index needs dense rows; `search` takes a sparse file as it is"));
     };
+    let keeps_bytes = matches!(row_type, RowType::Int8 | RowType::UInt8);
+    if keeps_bytes && input.describe().source.is_some_and(|arrays| arrays.contains("`centred_codes`")) {
+        return Err(input.failure(NO_SCALES));
+    }
     let values = match values {
-        SearchRows::Bytes(rows)
-            if RowType::of(values).is_none() && matches!(row_type, RowType::Int8 | RowType::UInt8) =>
-        {
+        SearchRows::Bytes(rows) if keeps_bytes && RowType::of(values).is_none() => {
             // A positive factor changes no cosine.
             let codes =
                 rows.symmetric_codes().filter(|_| metric == Metric::Cosine && row_type == RowType::Int8);
