@@ -87,7 +87,7 @@ fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
     let expected = [
         [2_879_834_243_863_164_298, 11_256_783_726_603_344_356],
         [5_090_838_408_547_138_255, 16_071_705_576_588_852_319],
-        [4_968_867_247_840_559_468, 3_210_464_458_305_252_933],
+        [4_968_867_247_840_559_468, 17_243_536_647_655_779_677],
     ];
     for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
         let digests = cases.map(|(metric, dim)| {
@@ -152,7 +152,7 @@ fn every_level_and_thread_count_refreshes_the_version_3_file_alike() {
 
         let file = file_of(&index);
         let digests = [digest(&without_limits(file.clone())), answers_digest(kernels, &open(&file).unwrap())];
-        assert_eq!(digests, [4_032_226_380_557_906_377, 13_833_142_364_309_367_001], "{kernels:?}");
+        assert_eq!(digests, [4_032_226_380_557_906_377, 778_027_867_451_519_063], "{kernels:?}");
     }
 }
 
@@ -167,7 +167,7 @@ fn every_level_and_thread_count_measures_held_out_rows_alike() {
         index.refresh(kernels, None).unwrap();
 
         let digests = [digest(&without_limits(file_of(&index))), answers_digest(kernels, &index)];
-        assert_eq!(digests, [5_758_725_042_789_233_749, 9_744_887_917_368_672_645], "{kernels:?}");
+        assert_eq!(digests, [5_758_725_042_789_233_749, 2_190_504_804_512_940_326], "{kernels:?}");
     }
 }
 

@@ -10,8 +10,9 @@ use tensor_bench::report::markdown;
 
 const GENERATED: &str = "<!-- The rest of this page is generated from bench/record. -->\n";
 /// Each record, with the title of its section.
-const RECORDS: [(&str, &str); 5] = [
+const RECORDS: [(&str, &str); 6] = [
     ("large.json", "Large jobs"),
+    ("gpu-jobs.json", "Large jobs on a GPU"),
     ("scoreboard.json", "The scoreboard"),
     ("scoreboard-avx2.json", "The scoreboard with AVX2"),
     ("scoreboard-amx.json", "The scoreboard with AMX"),

@@ -135,13 +135,13 @@ def test_records_with_another_quantity_or_word_stay_and_misspelt_ones_do_not(fir
     assert len(tc.match(pd.DataFrame(rows), threshold=0.3).left) == 3
 
 
-def test_a_missing_number_or_a_bare_one_in_a_later_column_keeps_no_row():
+def test_a_missing_number_keeps_a_row_but_a_bare_one_in_a_later_column_does_not():
     rows = [
         ["Amoxicillin suspension 250", "12"],
         ["Amoxicillin suspension", "12"],
         ["Amoxicillin suspension 250", "13"],
     ]
-    assert_drops([{"name": name, "shelf": shelf} for name, shelf in rows], 0.6, [(1, 0), (2, 0)], streams=False)
+    assert_drops([{"name": name, "shelf": shelf} for name, shelf in rows], 0.6, [(2, 0)], streams=False)
 
 
 def test_rows_with_swapped_cells_stay():
