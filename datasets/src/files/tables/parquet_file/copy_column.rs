@@ -160,7 +160,7 @@ impl Levels {
         // The reader gives no levels of a kind that the column cannot have.
         self.definition.resize(entries, 0);
         self.repetition.resize(entries, 0);
-        let highest = definition_levels.len() as i16 - 1;
+        let highest = (definition_levels.len() as u16).cast_signed() - 1;
 
         // Each run of rows moves as a whole.
         let mut read = Cursor::default();

@@ -32,7 +32,7 @@ use crate::workers::Workers;
 /// Row groups are cut only until a table has about so many pieces.
 const TABLE_PIECES: u64 = 64;
 /// A smaller part is copied by the caller's thread.
-const MIN_SHARED_BYTES: u64 = if cfg!(test) { 0 } else { 1 << 20 };
+const MIN_SHARED_BYTES: u64 = if cfg!(test) { 1 } else { 1 << 20 };
 
 /// A stored column of the copy, in one part.
 pub(super) struct CopiedColumn {
