@@ -123,11 +123,19 @@ fn are_one_word(a: &str, b: &str) -> bool {
     if long_letters < MIN_RESPELT_LETTERS || short.chars().next() != long.chars().next() {
         return false;
     }
+    if is_roman_numeral(short) && is_roman_numeral(long) {
+        return false;
+    }
     if long_letters - short_letters <= 1 {
         return strsim::osa_distance(short, long) <= 1;
     }
     // More than half of a word is often another one, as `with` is of `without`.
     2 * short_letters <= long_letters && abbreviates(short, long)
+}
+
+/// Up to 89, which covers volumes and sequels, and spells hardly any word.
+fn is_roman_numeral(word: &str) -> bool {
+    word.chars().all(|letter| matches!(letter, 'i' | 'v' | 'x' | 'l'))
 }
 
 /// Whether `long` has the letters of `short` in order.

@@ -242,6 +242,8 @@ mod tests {
             ("Chestnuts, peeled", "Chestnuts, unpeeled"),
             ("Pork, broiled", "Pork, braised"),
             ("Vitamin A", "Vitamin D"),
+            ("Head VIII", "Head VII"),
+            ("Reflections VIII", "Reflections VI"),
             ("Mild sauce", "Wild sauce"),
             ("Acme Ltd", "Acme Inc"),
             ("Shirt|XL", "Shirt|XXL"),
