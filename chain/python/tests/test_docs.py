@@ -70,6 +70,9 @@ def test_the_tables_and_the_chart_show_the_recorded_large_jobs():
     assert labels == [entry.time for job in jobs for entry in (job.peer, job.ours)]
 
 
+GPU_RECORD = ROOT / "bench/record/gpu-jobs.json"
+
+
 def only_commit_of(paths):
     records = [path.read_text("utf-8") for path in paths]
     (commit,) = {commit for record in records for commit in re.findall(r'"commit": ?"([^"]+)"', record)}
@@ -83,9 +86,14 @@ def commits_named_in(page):
 
 def test_the_records_of_each_machine_are_of_one_commit():
     amx_records = {ROOT / "bench/record/scoreboard-amx.json"}
-    main_commit = only_commit_of(set((ROOT / "bench/record").glob("*.json")) - amx_records)
+    main_commit = only_commit_of(set((ROOT / "bench/record").glob("*.json")) - amx_records - {GPU_RECORD})
     assert commits_named_in(ROOT / "README.md") == [main_commit]
     assert commits_named_in(DOCS / "performance.md") == [main_commit, only_commit_of(amx_records)]
+
+
+def test_the_page_says_if_the_record_of_the_gpu_is_of_no_commit():
+    has_changes = " and changes" in GPU_RECORD.read_text("utf-8")
+    assert has_changes == ("a build with uncommitted changes" in (DOCS / "performance.md").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("job", CONTENDERS)
