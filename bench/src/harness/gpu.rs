@@ -10,6 +10,9 @@ use crate::error::BenchError;
 /// What stands in place of an instruction-set level.
 pub const NAME: &str = "gpu";
 
+/// What [`Kernels::asked`] returns.
+pub(crate) type CallCounts = BTreeMap<(&'static str, Option<Fallback>), u64>;
+
 // The flag that limits a GPU's memory. No doc comment: clap would take it for the command's.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct MemoryOption {
@@ -69,10 +72,7 @@ pub(crate) fn options(memory_mib: Option<u32>) -> tensor_kernels::gpu::Options {
 }
 
 /// Why what ran since `before` was not all the GPU's own work; `None` where it was, or there is no GPU.
-pub(crate) fn left_to_the_cpu(
-    handle: &Kernels,
-    before: &BTreeMap<(&'static str, Option<Fallback>), u64>,
-) -> Option<&'static str> {
+pub(crate) fn left_to_the_cpu(handle: &Kernels, before: &CallCounts) -> Option<&'static str> {
     handle.accelerator()?;
     let after = handle.asked();
     let mut ran = after.iter().filter(|(what, times)| before.get(*what) != Some(*times));
