@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use tensor_kernels::{AlignedBuf, DenseRows, HalfKind, MappedRows, NarrowRows, NarrowType, Threads};
 
-use super::float_lists::FloatLists;
 use super::footprint::page_bytes;
+use super::number_lists::NumberLists;
 use super::seek::most_pieces;
 use super::{BATCH_BYTES, Footprint, ParquetFile};
 use crate::files::columns::{Choice, Kind};
@@ -170,7 +170,10 @@ impl<'a> VectorShards<'a> {
         sampled_id_bytes: u64,
     ) -> Option<()> {
         let Extent { dim, rows: total, id_bytes, .. } = &mut self.extent;
-        let can_be_cut = FloatLists::of(file, shard.choice.components[0], *dim).is_some();
+        let can_be_cut = shard
+            .element
+            .and_then(|element| NumberLists::of(file, shard.choice.components[0], element, *dim))
+            .is_some();
         for (position, group) in file.row_groups() {
             let rows = usize::try_from(group.num_rows()).ok()?;
             let values = group.columns().get(shard.choice.components[0])?.num_values();
@@ -370,7 +373,7 @@ fn sample_id_bytes(file: &mut ParquetFile, id: usize) -> u64 {
     head.map_or(0, |ids| (array_bytes(&ids) / ids.len().max(1)) as u64)
 }
 
-/// As [`StoredRows::read`], but faster for f32, of which it can read `only` some rows. The first of a row group come with all
+/// As [`StoredRows::read`], but faster for lists, of which it can read `only` some rows. The first of a row group come with all
 /// its ids.
 fn read_rows(
     file: ParquetFile,
@@ -379,7 +382,7 @@ fn read_rows(
     context: &mut Context<'_>,
     take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
-    let Some(lists) = FloatLists::of(&file, choice.components[0], rows.dim) else {
+    let Some(lists) = NumberLists::of(&file, choice.components[0], rows.element, rows.dim) else {
         return rows.read(file, choice, context, take);
     };
 

@@ -1,39 +1,87 @@
-//! Reads lists of f32 of one length without Arrow, whose list arrays take longer to assemble than the pages to decode.
+//! Reads lists of numbers of one length without Arrow, which cannot begin in the middle of a row group, and whose list
+//! arrays take longer to assemble than the pages to decode.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use ::parquet::basic::Type as Physical;
 use ::parquet::column::reader::ColumnReaderImpl;
-use ::parquet::data_type::FloatType;
+use ::parquet::data_type::{DataType, FixedLenByteArray, FixedLenByteArrayType, FloatType, Int32Type};
 use ::parquet::file::serialized_reader::SerializedPageReader;
 
 use super::seek::{Start, reader_at};
 use super::{BATCH_BYTES, ParquetFile};
 use crate::files::error::Fault;
+use crate::files::tables::columnar::StoredType;
 
 /// A stored column whose rows should each be a list of `dim` finite numbers.
-pub(super) struct FloatLists<'a> {
+pub(super) struct NumberLists<'a> {
     file: &'a ParquetFile,
     column: usize,
+    element: StoredType,
     dim: usize,
+}
+
+/// A type in which Parquet stores the numbers.
+trait Stored: DataType {
+    /// The most values of a batch.
+    const BATCH_VALUES: usize = usize::MAX;
+
+    /// The bytes of the values in their own type, unless one is not finite.
+    fn bytes<'v>(values: &'v [Self::T], buffer: &'v mut Vec<u8>) -> Option<&'v [u8]>;
+}
+
+impl Stored for FloatType {
+    fn bytes<'v>(values: &'v [f32], _: &'v mut Vec<u8>) -> Option<&'v [u8]> {
+        // Without a branch, so that the loop is vectorised.
+        values.iter().fold(true, |all, value| all & value.is_finite()).then(|| bytemuck::cast_slice(values))
+    }
+}
+
+/// For float16.
+impl Stored for FixedLenByteArrayType {
+    /// Each value is a handle of 32 bytes.
+    const BATCH_VALUES: usize = 1 << 13;
+
+    fn bytes<'v>(values: &'v [FixedLenByteArray], buffer: &'v mut Vec<u8>) -> Option<&'v [u8]> {
+        buffer.clear();
+        for value in values {
+            let value = half::f16::from_le_bytes(value.data().try_into().ok()?);
+            buffer.extend_from_slice(&value.is_finite().then_some(value)?.to_ne_bytes());
+        }
+        Some(buffer)
+    }
+}
+
+/// For int8 and uint8.
+impl Stored for Int32Type {
+    fn bytes<'v>(values: &'v [i32], buffer: &'v mut Vec<u8>) -> Option<&'v [u8]> {
+        buffer.clear();
+        buffer.extend(values.iter().map(|&value| value as u8));
+        Some(buffer)
+    }
 }
 
 /// Some rows as Parquet stores them. An empty list or a null has levels, but no value.
 #[derive(Default)]
-struct Batch {
-    values: Vec<f32>,
+struct Batch<V> {
+    values: Vec<V>,
     definition_levels: Vec<i16>,
     /// Zero at the start of each row.
     repetition_levels: Vec<i16>,
 }
 
-impl<'a> FloatLists<'a> {
+impl<'a> NumberLists<'a> {
     /// `None` for a column of another type.
-    pub(super) fn of(file: &'a ParquetFile, column: usize, dim: usize) -> Option<Self> {
+    pub(super) fn of(file: &'a ParquetFile, column: usize, element: StoredType, dim: usize) -> Option<Self> {
         let stored = file.metadata.parquet_schema().columns().get(column)?;
-        let is_list_of_floats = stored.physical_type() == Physical::FLOAT && stored.max_rep_level() == 1;
-        is_list_of_floats.then_some(Self { file, column, dim })
+        let expected = match element {
+            StoredType::F32 => Physical::FLOAT,
+            StoredType::F16 => Physical::FIXED_LEN_BYTE_ARRAY,
+            StoredType::I8 | StoredType::U8 => Physical::INT32,
+        };
+        let is_list = stored.physical_type() == expected && stored.max_rep_level() == 1;
+        is_list.then_some(Self { file, column, element, dim })
     }
 
     /// Calls `take` with the bytes of one batch of rows after the other. Returns `false` at what only the Arrow
@@ -45,10 +93,26 @@ impl<'a> FloatLists<'a> {
         only: Option<Range<usize>>,
         take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<bool, Fault> {
+        match self.element {
+            StoredType::F32 => self.read_as::<FloatType>(only, take),
+            // Arrow is faster for all rows.
+            StoredType::F16 if only.is_none() => Ok(false),
+            StoredType::F16 => self.read_as::<FixedLenByteArrayType>(only, take),
+            StoredType::I8 | StoredType::U8 => self.read_as::<Int32Type>(only, take),
+        }
+    }
+
+    fn read_as<S: Stored>(
+        &self,
+        only: Option<Range<usize>>,
+        take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+    ) -> Result<bool, Fault> {
+        let mut buffer = Vec::new();
         let source = Arc::new(self.file.file.try_clone()?);
         let mut batch = Batch::default();
         for (_, group) in self.file.row_groups() {
             let batch_rows = ParquetFile::batch_rows(group, &[self.column], BATCH_BYTES)?;
+            let batch_rows = batch_rows.min(S::BATCH_VALUES.div_ceil(self.dim));
             let group_rows = group.num_rows() as usize;
             let chunk = group.column(self.column);
             let Ok(pages) = SerializedPageReader::new(source.clone(), chunk, group_rows, None) else {
@@ -57,7 +121,7 @@ impl<'a> FloatLists<'a> {
 
             let Range { start: mut row, end } = only.clone().unwrap_or(0..group_rows);
             let Ok(mut reader) =
-                reader_at(chunk, Box::new(pages), &mut Start::Entry((row * self.dim) as u64))
+                reader_at::<S>(chunk, Box::new(pages), &mut Start::Entry((row * self.dim) as u64))
             else {
                 return Ok(false);
             };
@@ -66,7 +130,8 @@ impl<'a> FloatLists<'a> {
                     Some(rows @ 1..) if batch.is_matrix(rows, self.dim) => row += rows,
                     _ => return Ok(false),
                 }
-                take(bytemuck::cast_slice(&batch.values))?;
+                let Some(bytes) = S::bytes(&batch.values, &mut buffer) else { return Ok(false) };
+                take(bytes)?;
             }
             if end == group_rows && batch.refill(&mut reader, 1) != Some(0) {
                 return Ok(false);
@@ -76,9 +141,13 @@ impl<'a> FloatLists<'a> {
     }
 }
 
-impl Batch {
+impl<V> Batch<V> {
     /// Reads the next rows, and returns their number; `None` for a damaged page.
-    fn refill(&mut self, reader: &mut ColumnReaderImpl<FloatType>, max_rows: usize) -> Option<usize> {
+    fn refill<S: DataType<T = V>>(
+        &mut self,
+        reader: &mut ColumnReaderImpl<S>,
+        max_rows: usize,
+    ) -> Option<usize> {
         let Self { values, definition_levels, repetition_levels } = self;
         values.clear();
         definition_levels.clear();
@@ -93,9 +162,7 @@ impl Batch {
         let is_full = rows.checked_mul(dim) == Some(self.values.len()) && levels.len() == self.values.len();
         // There are as many zeros as rows, so no row can start elsewhere.
         let are_equally_long = levels.iter().step_by(dim).all(|&level| level == 0);
-        // Without a branch, so that the loop is vectorised.
-        let are_finite = self.values.iter().fold(true, |all, value| all & value.is_finite());
-        is_full && are_equally_long && are_finite
+        is_full && are_equally_long
     }
 }
 
@@ -103,12 +170,14 @@ impl Batch {
 mod tests {
     use ::parquet::arrow::ArrowWriter;
     use ::parquet::file::properties::{WriterProperties, WriterVersion};
+    use arrow_array::cast::AsArray;
     use arrow_array::types::Float32Type;
     use arrow_array::{ArrayRef, ListArray, RecordBatch, StringArray};
+    use arrow_schema::DataType as ArrowType;
     use tensor_kernels::Threads;
 
     use super::*;
-    use crate::files::{LoadError, Loaded, ReadOptions, Reading, load, load_with};
+    use crate::files::{LoadError, Loaded, ReadOptions, Reading, Rows, load, load_with};
 
     type Row = Option<Vec<Option<f32>>>;
 
@@ -118,11 +187,8 @@ mod tests {
         (0..ROWS).map(|row| Some((0..dim).map(|at| Some((row * dim + at) as f32)).collect())).collect()
     }
 
-    /// The results of this reader and of the one that reads number by number, for several row groups of small pages.
-    fn both_readings(rows: Vec<Row>, version: WriterVersion) -> [Result<Loaded, LoadError>; 2] {
-        let ids: ArrayRef = Arc::new(StringArray::from_iter_values((0..ROWS).map(|row| format!("id{row}"))));
-        let vectors: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Float32Type, _, _>(rows));
-        let table = RecordBatch::try_from_iter([("id", ids), ("vector", vectors)]).unwrap();
+    /// A file with several row groups of small pages.
+    fn written(table: &RecordBatch, version: WriterVersion) -> tempfile::NamedTempFile {
         let properties = WriterProperties::builder()
             .set_writer_version(version)
             .set_max_row_group_row_count(Some(60))
@@ -132,9 +198,17 @@ mod tests {
         let file = tempfile::Builder::new().suffix(".parquet").tempfile().unwrap();
         let mut writer =
             ArrowWriter::try_new(file.as_file(), table.schema(), Some(properties.build())).unwrap();
-        writer.write(&table).unwrap();
+        writer.write(table).unwrap();
         writer.close().unwrap();
+        file
+    }
 
+    /// The results of this reader and of the one that reads number by number.
+    fn both_readings(rows: Vec<Row>, version: WriterVersion) -> [Result<Loaded, LoadError>; 2] {
+        let ids: ArrayRef = Arc::new(StringArray::from_iter_values((0..ROWS).map(|row| format!("id{row}"))));
+        let vectors: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Float32Type, _, _>(rows));
+        let table = RecordBatch::try_from_iter([("id", ids), ("vector", vectors)]).unwrap();
+        let file = written(&table, version);
         let options = ReadOptions { id_column: Some("id".to_owned()), ..ReadOptions::default() };
         [load_with(file.path(), &options, &Reading::new(Threads::from_count(2))), load(file.path(), &options)]
     }
@@ -147,6 +221,28 @@ mod tests {
                 let values: Vec<f32> = fast.rows.dense().unwrap().iter().flatten().copied().collect();
                 assert!(values.into_iter().eq((0..ROWS * dim).map(|value| value as f32)), "{dim} columns");
                 assert_eq!(fast.ids, plain.ids);
+            }
+        }
+    }
+
+    #[test]
+    fn threads_share_a_row_group_of_narrow_numbers() {
+        let rows = (0..ROWS).map(|row| Some((0..50).map(move |at| Some(((row * 7 + at) % 120) as f32))));
+        let vectors = ListArray::from_iter_primitive::<Float32Type, _, _>(rows);
+        let expected = vectors.values().as_primitive::<Float32Type>().values();
+
+        for element in [ArrowType::Float16, ArrowType::Int8, ArrowType::UInt8] {
+            let narrow = arrow_cast::cast(&vectors, &ArrowType::new_list(element.clone(), true)).unwrap();
+            let file = written(
+                &RecordBatch::try_from_iter([("vector", narrow)]).unwrap(),
+                WriterVersion::PARQUET_1_0,
+            );
+            let options = ReadOptions { narrow: true, ..ReadOptions::default() };
+            for threads in [1, 5] {
+                let loaded =
+                    load_with(file.path(), &options, &Reading::new(Threads::from_count(threads))).unwrap();
+                let Rows::Narrow(rows) = loaded.rows else { panic!("{element} was widened") };
+                assert_eq!(rows.view().gather(0..ROWS), expected.to_vec(), "{element} on {threads} threads");
             }
         }
     }
