@@ -38,8 +38,10 @@ def clustering(rows: Floats, k: int) -> Iterator[Figure]:
 def unlike(queries: Floats) -> dict[str, Floats]:
     a, b, c = np.split(queries[: 3 * UNLIKE_QUERIES], 3)
     mean = queries.mean(axis=0)
-    noise = np.random.default_rng(0).normal(mean, queries.std(axis=0), a.shape).astype(np.float32)
-    return {"a - b + c": a - b + c, "noise": noise, "negatives": 2 * mean - a}
+    random = np.random.default_rng(0)
+    noise = random.normal(mean, queries.std(axis=0), a.shape).astype(np.float32)
+    means = random.choice(queries, (UNLIKE_QUERIES, 5)).mean(axis=1)
+    return {"a - b + c": a - b + c, "noise": noise, "negatives": 2 * mean - a, "means of five": means}
 
 
 def searching(rows: Floats, queries: Floats, metric: str, method: str) -> Iterator[Figure]:

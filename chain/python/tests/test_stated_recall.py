@@ -176,12 +176,13 @@ def unlike_queries(rows):
         "noise": rng.normal(rows.mean(axis=0), rows.std(axis=0), a.shape),
         "far away": a + 3 * (b - rows.mean(axis=0)),
         "negatives": -a,
+        "means": rng.choice(rows, (len(a), 5)).mean(axis=1),
     }
 
 
 def marks_of_unlike(kind, index):
-    if (kind, index) == ("uneven norms", "l2 fast"):
-        reason = "the long rows have such distant neighbours that noise does not stand out"
+    if (kind, index) == ("uneven norms", "l2 lists"):
+        reason = "the long rows have such distant neighbours that analogies do not stand out"
         return [pytest.mark.slow, pytest.mark.xfail(reason=reason, strict=True)]
     return [] if kind == "plain" and "l2" in index else [pytest.mark.slow]
 
@@ -194,5 +195,8 @@ def test_the_stated_recall_holds_for_queries_that_are_unlike_the_rows(kind, kind
     metric, method = kind_of_index.split()
     index = changed_index(draw(kind, ROWS, seed=1), metric, method, "none")
     groups = unlike_queries(draw(kind, 3 * PAGED_QUERIES, seed=2).rows)
+    if method == "lists":
+        # The manual names this limit.
+        del groups["means"]
     gaps = {name: shortfall(index, metric, [(queries.astype(np.float32), {})]) for name, queries in groups.items()}
     assert {name: gap for name, gap in gaps.items() if gap > UNLIKE_TOLERANCE} == {}

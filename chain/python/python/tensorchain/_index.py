@@ -211,7 +211,7 @@ class Index:
             seed: Chooses the sample and the first centroids, or the order in which rows join the graph.
             refresh_every: The `add`, `upsert` or `remove` that brings the changed rows to this number calls `refresh`.
                 The index then keeps `queries`, to measure on them again.
-            fast_build: If false, a graph is built in less memory, and takes two to three times as long.
+            fast_build: If false, a graph is built in less memory, and takes two to four times as long.
             threads: As in `search`.
             device: As in `search`. A GPU assigns rows to the lists; a graph is built on the CPU.
             progress: As in `search`.

@@ -3,6 +3,9 @@
 //! Such a query lies where there are few rows, so its k-th result is unusually far away. The further that is beyond the k-th
 //! neighbours of the calibration queries, the more effort it gets. Ordinary queries sometimes get more too, so the limits are
 //! a compromise with their speed.
+//!
+//! A mean of rows lies among them, but none of its results is much nearer than the others. A walk has little to follow
+//! then, so a graph's first step goes by this [`flatness`].
 
 use std::sync::{Arc, OnceLock};
 
@@ -24,10 +27,12 @@ const GRAPH_STEPS: [Step; 2] = [Step { share: 0.96, factor: 3 }, Step { share: 0
 const LIST_STEPS: [Step; 2] = [Step { share: 0.95, factor: 2 }, Step { share: 0.99, factor: 4 }];
 /// An exact search begins beyond all calibration queries, by this share of the way from the last step to the farthest.
 const EXACT_MARGIN: f64 = 0.25;
+/// Fewer results say too little about their flatness.
+const MIN_FLAT_K: usize = 5;
 /// The rows that stand in for the calibration queries of a file that has no limits.
 const SAMPLE_ROWS: usize = 300;
 
-/// For each k from 1 on, the remoteness at which each step begins, and the one at which an exact search does.
+/// For each k from 1 on, the [`Signs`] at which each step begins, and the remoteness at which an exact search does.
 pub(in crate::index) type Limits = Arc<[[f32; 3]]>;
 
 /// The limits of a training.
@@ -46,14 +51,19 @@ impl Default for Remoteness {
 
 impl Remoteness {
     pub(super) fn of(calibration: &Calibration<'_>, metric: Metric, method: TrainMethod) -> Self {
-        let of_rank = |rank: usize| {
-            calibration
-                .queries
-                .iter()
-                .map(|query| remoteness(metric, &query.vector, query.scores[rank]))
-                .collect()
+        let of_k = |k: usize| {
+            let signs = calibration.queries.iter().map(|query| {
+                Signs::of(
+                    metric,
+                    method,
+                    &query.vector,
+                    query.scores[..k].iter().copied(),
+                    query.scores[k - 1],
+                )
+            });
+            limits_of(&Vec::from_iter(signs), method)
         };
-        Self::Calibrated((0..calibration.max_k).map(|rank| limits_of(of_rank(rank), method)).collect())
+        Self::Calibrated((1..=calibration.max_k).map(of_k).collect())
     }
 
     /// The limits within which the queries of either calibration are ordinary.
@@ -80,14 +90,16 @@ impl RemotenessTest {
     /// The factor by which the effort for this query must grow; `usize::MAX` for an exact search.
     pub(super) fn effort_factor(&self, query: &[f32], hits: &[Hit]) -> usize {
         let Some(kth) = hits.get(self.k - 1) else { return 1 };
-        let remoteness = remoteness(self.metric, query, kth.score);
+        let scores = hits[..self.k].iter().map(|hit| hit.score);
+        let signs = Signs::of(self.metric, self.method, query, scores, kth.score);
         let [first, second] = steps(self.method);
-        let factors = [first.factor, second.factor, usize::MAX];
-        self.limits
-            .iter()
-            .zip(factors)
-            .rfind(|&(&limit, _)| remoteness > limit)
-            .map_or(1, |(_, factor)| factor)
+        let [first_limit, second_limit, exact_limit] = self.limits;
+        match signs {
+            Signs { remoteness, .. } if remoteness > exact_limit => usize::MAX,
+            Signs { remoteness, .. } if remoteness > second_limit => second.factor,
+            Signs { of_first_step, .. } if of_first_step > first_limit => first.factor,
+            _ => 1,
+        }
     }
 }
 
@@ -110,14 +122,24 @@ impl Index {
             }
         };
 
-        // With a filter, the k-th row that passes is about as far as this one of all rows.
+        // With a filter, the k-th row that passes is about as far as this one of all rows. The flatness stays.
         let rank = k.saturating_mul(self.len()) / passing.max(1);
-        let limits = limits.get(rank.saturating_sub(1)).or(limits.last());
-        Ok(limits.map(|&limits| RemotenessTest {
+        let method = training.method();
+        let [Some(of_k), Some(of_rank)] =
+            [k, rank].map(|k| limits.get(k.saturating_sub(1)).or(limits.last()))
+        else {
+            return Ok(None);
+        };
+        let first = match [k, rank].map(|k| goes_by_flatness(method, k.min(limits.len()))) {
+            [true, _] => of_k[0],
+            [false, false] if !goes_by_flatness(method, k) => of_rank[0],
+            [false, _] => f32::MAX,
+        };
+        Ok(Some(RemotenessTest {
             metric: training.metric(),
-            method: training.method(),
+            method,
             k,
-            limits,
+            limits: [first, of_rank[1], of_rank[2]],
         }))
     }
 
@@ -139,13 +161,16 @@ impl Index {
             .value
             .nearest;
 
+        let method = training.method();
         let of_k = |k: usize| {
-            let found = vectors.iter().zip(&nearest);
-            found
-                .filter_map(|(row, hits)| Some(remoteness(metric, row, hits.get(position(k))?.score)))
-                .collect()
+            let signs = vectors.iter().zip(&nearest).filter_map(|(row, hits)| {
+                let far = hits.get(position(k))?.score;
+                let scores = hits[position(k) + 1 - k..].iter().take(k).map(|hit| hit.score);
+                Some(Signs::of(metric, method, row, scores, far))
+            });
+            limits_of(&Vec::from_iter(signs), method)
         };
-        Ok((1..=training.max_k()).map(|k| limits_of(of_k(k), training.method())).collect())
+        Ok((1..=training.max_k()).map(of_k).collect())
     }
 }
 
@@ -154,6 +179,44 @@ const fn steps(method: TrainMethod) -> [Step; 2] {
         TrainMethod::Graph => GRAPH_STEPS,
         TrainMethod::Lists => LIST_STEPS,
     }
+}
+
+fn goes_by_flatness(method: TrainMethod, k: usize) -> bool {
+    method == TrainMethod::Graph && k >= MIN_FLAT_K
+}
+
+/// What the results of one query show.
+#[derive(Clone, Copy)]
+struct Signs {
+    remoteness: f32,
+    /// Their flatness, or their remoteness again.
+    of_first_step: f32,
+}
+
+impl Signs {
+    fn of(
+        metric: Metric,
+        method: TrainMethod,
+        query: &[f32],
+        scores: impl ExactSizeIterator<Item = f64>,
+        last: f64,
+    ) -> Self {
+        let remoteness = remoteness(metric, query, last);
+        let is_flatness = goes_by_flatness(method, scores.len());
+        Self {
+            remoteness,
+            of_first_step: if is_flatness { flatness(metric, scores, last) } else { remoteness },
+        }
+    }
+}
+
+/// From 0 to 1, where all results are as far as the last. It does not depend on the scale of the rows.
+fn flatness(metric: Metric, scores: impl ExactSizeIterator<Item = f64>, last: f64) -> f32 {
+    let count = scores.len() as f64;
+    let distance = |score: f64| if metric == Metric::Cosine { (1.0 - score).max(0.0).sqrt() } else { score };
+    let mean = scores.map(distance).sum::<f64>() / count;
+    let (lesser, greater) = if metric == Metric::Dot { (last, mean) } else { (mean, distance(last)) };
+    if lesser > 0.0 { (lesser / greater).min(1.0) as f32 } else { 0.0 }
 }
 
 /// It grows with the distance of a result from its query. The length of a query changes no ranking by dot product.
@@ -167,10 +230,19 @@ fn remoteness(metric: Metric, query: &[f32], score: f64) -> f32 {
 }
 
 /// Without any measurement, no query counts as unusual.
-fn limits_of(mut measured: Vec<f32>, method: TrainMethod) -> [f32; 3] {
-    measured.sort_unstable_by(f32::total_cmp);
-    let Some(&farthest) = measured.last() else { return [f32::MAX; 3] };
-    let [first, second] = steps(method).map(|step| measured[(step.share * measured.len() as f64) as usize]);
+fn limits_of(measured: &[Signs], method: TrainMethod) -> [f32; 3] {
+    if measured.is_empty() {
+        return [f32::MAX; 3];
+    }
+    let quantile = |sign: fn(&Signs) -> f32, share: f64| {
+        let mut values = Vec::from_iter(measured.iter().map(sign));
+        let at = ((share * values.len() as f64) as usize).min(values.len() - 1);
+        *values.select_nth_unstable_by(at, f32::total_cmp).1
+    };
+
+    let [first_step, second_step] = steps(method);
+    let first = quantile(|signs| signs.of_first_step, first_step.share);
+    let [second, farthest] = [second_step.share, 1.0].map(|share| quantile(|signs| signs.remoteness, share));
     let exact = f64::from(farthest) + EXACT_MARGIN * (f64::from(farthest) - f64::from(second));
     [first, second, (exact as f32).min(f32::MAX)]
 }

@@ -80,7 +80,7 @@ pub struct TrainOptions<'a> {
     /// then keeps a copy of the `queries`. If that refresh fails, the change stays, and the next one tries again.
     pub refresh_every: Option<NonZeroU32>,
     /// Links a graph within small groups of rows where that is faster; true by default. Otherwise the rows are inserted one
-    /// after the other, which takes two to three times as long, and less memory.
+    /// after the other, which takes two to four times as long, and less memory.
     pub fast_build: bool,
 }
 

@@ -63,7 +63,7 @@ pub struct BuildArgs {
     /// How a search with --recall finds its rows.
     #[arg(long, default_value = "lists")]
     method: IndexMethod,
-    /// With `--fast-build=false`, a graph is built in less memory, and takes two to three times as long.
+    /// With `--fast-build=false`, a graph is built in less memory, and takes two to four times as long.
     #[arg(long, value_name = "BOOL", default_value = "true", default_missing_value = "true")]
     #[arg(action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
     fast_build: bool,
