@@ -59,7 +59,8 @@ impl Profile {
         // Other rows than the directions were fitted to. Each finds itself too.
         let values = rows.gather((0..QUERIES).map(|index| sample::nth(rows.rows(), (1 << 16) + index)));
         let spec = SearchSpec::new(banded.centroids.metric, Some(11), None);
-        let search = DenseSearch::new(level, rows, spec, rayon::current_num_threads(), cancellation);
+        // Threads would each keep cutoffs of their own, and a saved profile must not depend on their number.
+        let search = DenseSearch::new(level, rows, spec, 1, cancellation);
         search.by_bands(rows.view_of(&values).into(), banded, None);
 
         let read = search.counts.bands.load(Relaxed) as f32 / QUERIES as f32;
