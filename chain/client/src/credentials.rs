@@ -69,12 +69,6 @@ impl Credentials {
         Self { token: Some(token), is_token_optional: true, ..self }
     }
 
-    /// Whether no token may be sent in the clear. A client that is not set up for TLS or tokens may send an admin
-    /// request through a plain proxy.
-    pub(crate) const fn forbids_cleartext(&self) -> bool {
-        self.trust.is_some() || self.token.is_some() && !self.is_token_optional
-    }
-
     pub(crate) const fn trust(&self) -> Option<&Trust> {
         self.trust.as_ref()
     }

@@ -73,9 +73,7 @@ impl Exchange {
 
     /// Whether the request may go to this endpoint, which would expose a token unless it is confidential.
     fn may_send(&self, request: &Request, endpoint: &Endpoint) -> bool {
-        endpoint.is_confidential()
-            || !self.credentials.forbids_cleartext()
-            || self.token(request, endpoint).is_none()
+        endpoint.is_confidential() || self.token(request, endpoint).is_none()
     }
 
     /// Sends a request until it has an outcome.

@@ -195,13 +195,13 @@ async fn a_token_is_not_sent_in_the_clear_beyond_loopback() {
     }
     assert!(server.requests().is_empty());
 
-    // A client that is not set up for TLS sends the admin token, in admin requests alone.
+    // A request that can do without the token is sent, but no admin request.
     let optional = Credentials::default().with_optional_token("secret".to_owned());
     let plain = Client::with_credentials(&endpoints, ClientConfig::default(), optional).unwrap();
     get(&plain).await.unwrap();
-    plain.admin("secret").snapshot().await.unwrap();
+    assert!(plain.admin("secret").snapshot().await.unwrap_err().is_tls_failure());
     let has_token = server.requests().into_iter().map(|(_, request)| request.contains("Bearer secret"));
-    assert_eq!(has_token.collect::<Vec<_>>(), [false, true]);
+    assert_eq!(has_token.collect::<Vec<_>>(), [false]);
 }
 
 #[test]
