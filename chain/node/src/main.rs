@@ -37,6 +37,26 @@ fn main() -> ExitCode {
     exit::report(PROGRAM, run(cli))
 }
 
+/// By default the allocator keeps growing reserves of addresses for each thread, which count against a `ulimit`. It reads
+/// its settings before `main`, so under such a limit the program starts again with others, unless the user has chosen some.
+#[cfg(target_os = "linux")]
+fn restart_without_reserves() {
+    use std::env;
+    use std::os::unix::process::CommandExt;
+
+    const SETTINGS: &str = "_RJEM_MALLOC_CONF";
+
+    if env::var_os(SETTINGS).is_none()
+        && memory_limit::has_limit()
+        && let Ok(program) = env::current_exe()
+    {
+        let mut command = std::process::Command::new(program);
+        command.args(env::args_os().skip(1)).env(SETTINGS, "narenas:1,retain:false,dirty_decay_ms:0");
+        // If this fails, the command only needs more memory.
+        let _ = command.exec();
+    }
+}
+
 fn run(cli: Program) -> Result<(), Failure> {
     if matches!(cli.command, Command::Node(_)) {
         // They give memory back while a node idles. Some systems have none, and other commands would only pay for their stacks.
@@ -44,8 +64,6 @@ fn run(cli: Program) -> Result<(), Failure> {
         tensor_tools::logging::start_queue()
             .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the log: {error}")))?;
     }
-    let config = cli.config()?;
-    logging::start(&config);
 
     // These handle signals themselves: a node drains its requests, the demo stops its nodes, and the shell cancels a
     // statement.
@@ -55,6 +73,13 @@ fn run(cli: Program) -> Result<(), Failure> {
         Command::Sql(args) => args.is_interactive(),
         _ => false,
     };
+    #[cfg(target_os = "linux")]
+    if !watches {
+        restart_without_reserves();
+    }
+
+    let config = cli.config()?;
+    logging::start(&config);
     if !watches {
         memory_limit::install(PROGRAM);
         interrupt::install()?;

@@ -24,7 +24,9 @@ fn is_limited(resource: &str) -> bool {
     limits.split_once(resource).is_some_and(|(_, rest)| !rest.trim_start().starts_with("unlimited"))
 }
 
-fn has_limit() -> bool {
+/// Whether `ulimit -v` or `-d` is in force.
+#[must_use]
+pub fn has_limit() -> bool {
     is_limited("Max address space") || is_limited("Max data size")
 }
 
