@@ -56,5 +56,7 @@ pub mod partitioned_kmeans {
 
 /// The allocator of this project's programs.
 pub mod allocator {
-    pub use crate::platform::allocator::{Watched, exit_at_once, on_failure, use_one_arena};
+    pub use crate::platform::allocator::{
+        Watched, exit_at_once, on_failure, release_free_pages, use_one_arena,
+    };
 }

@@ -1,5 +1,6 @@
 """Shards of vectors: read in their own type, and deduplicated alike within every budget."""
 
+import contextlib
 import functools
 import json
 import os
@@ -21,7 +22,6 @@ import tensorchain as tc
 
 FLAGS = ["--threshold", str(THRESHOLD), "--recall", str(RECALL)]
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="SKIPPED: needs Linux's limits and mounts")
-needs_more = pytest.mark.xfail(reason="the node's program can need more memory than its refusal names")
 
 
 @pytest.fixture(autouse=True)
@@ -182,7 +182,7 @@ def test_too_little_memory_is_refused_from_the_footers():
 @on_linux
 @pytest.mark.slow
 @pytest.mark.parametrize("threads", [1, 2, 16])
-@pytest.mark.parametrize("name", ["tensor-tools", pytest.param("tensorchain", marks=needs_more)])
+@pytest.mark.parametrize("name", ["tensor-tools", "tensorchain"])
 def test_the_memory_that_a_refusal_asks_for_suffices_and_so_does_more(name, threads):
     tools = Path(program()).with_name(name)
     if not tools.exists():
@@ -197,6 +197,34 @@ def test_the_memory_that_a_refusal_asks_for_suffices_and_so_does_more(name, thre
     for more in (1, 30, 60):
         done = within(50_000 + 1024 * (lacking + more))
         assert done.returncode == 0, done.stderr
+
+
+def most_own_mebibytes(*arguments):
+    """The most memory outside the page cache that the program is seen to hold."""
+    most = 0
+    with subprocess.Popen([Path(program()).with_name("tensor-tools"), *arguments], stdout=subprocess.DEVNULL) as child:
+        while True:
+            held = re.findall(r"RssAnon:\s+(\d+)", Path(f"/proc/{child.pid}/status").read_text())
+            most = max(most, *map(int, held), 0)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                assert child.wait(timeout=0.005) == 0
+                return most / 1024
+
+
+@on_linux
+@pytest.mark.slow
+@pytest.mark.parametrize("budget", [38, 64])
+@pytest.mark.parametrize("chains", [[], ["--chains"]], ids=["pairs", "chains"])
+@pytest.mark.parametrize("copies", [1, 5, 40, 400, 5_000])
+def test_the_memory_follows_the_rows_however_many_near_copies_they_have(copies, chains, budget):
+    rng, rows = np.random.default_rng(0), 160_000
+    originals = rng.normal(size=(rows // copies, 128))
+    values = originals[rng.permutation(rows) // copies] + rng.normal(0, 0.1, (rows, 128))
+    write_shards("in", values.astype(np.float16), 1, row_group_size=4_096)
+
+    flags = ["--threshold=0.95", "--recall=0.99", f"--memory={budget}MiB", "--threads=1", "--out=kept.parquet"]
+    assert most_own_mebibytes("dedupe", "in", *flags, *chains) <= 1.25 * budget
+    assert 0 <= pq.read_metadata("kept.parquet").num_rows - len(originals) <= 0.01 * rows
 
 
 @pytest.mark.parametrize("output", ["o.parquet", "o.csv", "o.jsonl"])

@@ -43,6 +43,15 @@ pub fn use_one_arena() {
     }
 }
 
+/// Makes glibc's allocator return the pages of freed blocks, which it would keep beside later and larger ones.
+pub fn release_free_pages() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: the call takes no pointer, and touches only blocks that have been freed.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// Runs code that handles a failed allocation itself.
 pub(crate) fn unwatched<T>(work: impl FnOnce() -> T) -> T {
     let before = IS_WATCHED.replace(false);

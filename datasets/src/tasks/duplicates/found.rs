@@ -104,6 +104,9 @@ impl Duplicates {
         let copies = joiner.set_copies_aside(&mut compared, COMPARED_COPIES)?;
         match counted {
             Some(rows) => self.chain(joiner, rows, &compared, &copies)?,
+            None if joiner.approximates(compared.len()) && should_halve(joiner, &compared, self.rows())? => {
+                self.chain_in_parts(joiner, &compared)?;
+            }
             None => joiner.links_among(&compared, &mut |left, right| self.link(left, right))?,
         }
         compared.iter().for_each(|&row| self.settle(row as usize));
@@ -147,7 +150,12 @@ impl Duplicates {
     ///
     /// A group of close rows has quadratically many pairs, but only those with a kept row matter. So where pairs
     /// abound, the first half is thinned out first, and only what is left of it is compared with the second half.
-    fn thin_out<J: Joiner>(&mut self, joiner: &mut J, some: &[u32], share: f64) -> Result<(), J::Error> {
+    pub(super) fn thin_out<J: Joiner>(
+        &mut self,
+        joiner: &mut J,
+        some: &[u32],
+        share: f64,
+    ) -> Result<(), J::Error> {
         if !should_halve(joiner, some, self.rows())? {
             return joiner.pairs_among(share, some, None, &mut |left, right, score| {
                 self.drop_later(left, right, score)
@@ -223,12 +231,12 @@ impl Duplicates {
     }
 
     /// Union-find, in which the root of a group is its lowest row.
-    fn link(&mut self, left: usize, right: usize) {
+    pub(super) fn link(&mut self, left: usize, right: usize) {
         let (a, b) = (self.root(left), self.root(right));
         self.kept[a.max(b)] = a.min(b) as u32;
     }
 
-    fn root(&mut self, mut row: usize) -> usize {
+    pub(super) fn root(&mut self, mut row: usize) -> usize {
         while !self.is_kept(row) {
             self.kept[row] = self.kept[self.kept[row] as usize];
             row = self.kept[row] as usize;

@@ -29,11 +29,16 @@ pub(super) fn should_halve<J: Joiner>(
     if some.len() <= SMALL_BLOCK {
         return Ok(false);
     }
-    let held_pairs = (HELD_PAIRS_PER_ROW * table_rows as f64).max(MIN_HELD_PAIRS);
+    let held_pairs = held_pairs(table_rows);
     Ok(is_crowded(joiner, some)?
         || joiner.approximates(some.len())
             && estimate_pairs(joiner, some)? > held_pairs / 2.0
             && are_mostly_copies(joiner, some, held_pairs)?)
+}
+
+/// The pairs that one approximate join may find in a table of so many rows.
+pub(super) fn held_pairs(table_rows: usize) -> f64 {
+    (HELD_PAIRS_PER_ROW * table_rows as f64).max(MIN_HELD_PAIRS)
 }
 
 fn is_crowded<J: Joiner>(joiner: &mut J, some: &[u32]) -> Result<bool, J::Error> {
@@ -93,6 +98,8 @@ mod tests {
     /// Pairs the rows of each group.
     struct Grouped<'a> {
         group_of: &'a dyn Fn(u32) -> u32,
+        /// The greatest difference between the numbers of two rows in a pair.
+        reach: u32,
         /// Of any join that may be approximate.
         most_pairs: usize,
     }
@@ -107,7 +114,9 @@ mod tests {
             let mut pairs = 0;
             for &row in left {
                 let group = groups.get(&(self.group_of)(row)).into_iter().flatten();
-                for &other in group.filter(|&&other| right.is_some() || other > row) {
+                let is_partner =
+                    |&&other: &&u32| (right.is_some() || other > row) && other.abs_diff(row) <= self.reach;
+                for &other in group.filter(is_partner) {
                     pair(row as usize, other as usize, 1.0);
                     pairs += 1;
                 }
@@ -157,13 +166,28 @@ mod tests {
             let adjacent = |row| row / size;
             let scattered = |row| row % groups;
             for group_of in [&adjacent as &dyn Fn(u32) -> u32, &scattered] {
-                let mut joiner = Grouped { group_of, most_pairs: 0 };
-                let mut found = Duplicates::new(ROWS).unwrap();
-                let Ok(()) = found.add_block(&mut joiner, (0..ROWS as u32).collect());
+                for chains in [false, true] {
+                    let mut joiner = Grouped { group_of, reach: u32::MAX, most_pairs: 0 };
+                    let mut found = Duplicates::new(ROWS).unwrap();
+                    let Ok(()) = found.add_or_chain(&mut joiner, (0..ROWS as u32).collect(), chains);
 
-                assert_eq!(ROWS - found.removed().count(), groups as usize);
-                assert!(joiner.most_pairs <= ROWS, "groups of {size}: {} pairs", joiner.most_pairs);
+                    assert_eq!(ROWS - found.removed().count(), groups as usize);
+                    assert!(joiner.most_pairs <= ROWS, "groups of {size}: {} pairs", joiner.most_pairs);
+                }
             }
+        }
+    }
+
+    #[test]
+    fn a_chain_is_whole_if_its_rows_reach_only_their_neighbours() {
+        for (size, reach) in [(12, 1), (60, 2), (300, 7), (600, 40)] {
+            let mut joiner = Grouped { group_of: &|row| row / size, reach, most_pairs: 0 };
+            let mut found = Duplicates::new(ROWS).unwrap();
+            let Ok(()) = found.add_or_chain(&mut joiner, (0..ROWS as u32).collect(), true);
+
+            let first_of_group = |row: usize| row - row % size as usize;
+            assert!((0..ROWS).all(|row| found.kept_for(row) == first_of_group(row)), "groups of {size}");
+            assert!(joiner.most_pairs <= ROWS, "groups of {size}: {} pairs", joiner.most_pairs);
         }
     }
 }

@@ -99,7 +99,8 @@ impl<'a> BatchedRows<'a> {
     fn local_if_fitting(&self, rows: usize, kernel_bytes: u64) -> Option<RowsView<'a>> {
         let (table, store) = self.local?;
         let copied = if rows == table.rows() { 0 } else { rows * table.dense()?.row_bytes() };
-        store.has_room_for(copied as u64 + kernel_bytes).then_some(table)
+        // Half as much again covers its pairs, and what the allocator keeps between its steps.
+        store.has_room_for((copied as u64 + kernel_bytes) / 2 * 3).then_some(table)
     }
 }
 
@@ -168,6 +169,9 @@ impl<'a, 't, F: Frontend> BlockJoiner<'a, 't, F> {
         lists: Lists<'_>,
         pair: &mut Pair<'_>,
     ) -> Result<(), F::Error> {
+        if let Some((_, store)) = rows.local {
+            store.begin_join(lists.rows());
+        }
         if !lists.have_pairs() || self.try_approximate(kernels, rows, lists, pair)? {
             return Ok(());
         }

@@ -1,9 +1,9 @@
 //! The task of finding duplicates: the rows to drop, or the groups that pairs connect.
 //!
 //! `found` decides which rows must be compared, and what follows from their pairs. `halving` limits the pairs of a
-//! join, `crowds` spares an approximate join
-//! the worst of them, and `chained_crowds` does so for chains. The pairs come from a `joiner`, which gives the kernels a
-//! copy of some rows, or batches of them from a store: the `local_store`, or one on Dask.
+//! join, and `crowds` spares an approximate join the worst of them. For chains, `chained_parts` and `chained_crowds` do
+//! the same. The pairs come from a `joiner`, which gives the kernels a copy of some rows, or batches of them from a store:
+//! the `local_store`, or one on Dask.
 //!
 //! For `texts`, a `conditional` joiner leaves out the pairs in which a row says something of its own.
 //!
@@ -11,6 +11,7 @@
 
 mod arranged;
 mod chained_crowds;
+mod chained_parts;
 mod conditional;
 mod crowds;
 mod equal;
