@@ -71,11 +71,11 @@ JOBS = [
     Job("search/recall", "search rows.parquet -k 15 --recall 0.95 --out out/o.parquet", floor=9),
     Job("search/queries", "search rows.npy queries.npy -k 10 --out out/o.parquet"),
     Job("search/texts", "search lines.parquet queries.parquet --text text -k 3 --out out/o.parquet"),
-    Job("pairs/recall", "pairs rows.npy --threshold 0.9 --recall 0.99 --out out/o.parquet"),
+    Job("pairs/recall", "pairs rows.npy --threshold {cosine} --recall 0.99 --out out/o.parquet"),
     Job("pairs/texts", "pairs lines.parquet --text text --threshold 0.8 --out out/o.parquet"),
     Job("pairs/groups", "pairs lines.parquet --text text --threshold 0.8 --groups --out out/o.parquet"),
-    Job("dedupe/recall", "dedupe rows.parquet --threshold 0.9 --recall 0.99 --out out/o.parquet"),
-    Job("dedupe/recall-shards", "dedupe rows/ --threshold 0.9 --recall 0.99 --out out/o/"),
+    Job("dedupe/recall", "dedupe rows.parquet --threshold {cosine} --recall 0.99 --out out/o.parquet"),
+    Job("dedupe/recall-shards", "dedupe rows/ --threshold {cosine} --recall 0.99 --out out/o/"),
     Job("dedupe/shingles", "dedupe lines.parquet --text text --shingles 3 --threshold 0.8 --out out/o.parquet"),
     Job("dedupe/shingles-shards", "dedupe lines/ --text text --shingles 3 --threshold 0.8 --out out/o/"),
     Job("dedupe/trigrams", "dedupe lines.parquet --text text --threshold 0.8 --out out/o.parquet"),
@@ -234,11 +234,13 @@ def main() -> int:
     parser.add_argument("embeddings", type=Path, metavar="ROWS.npy")
     parser.add_argument("texts", type=Path, metavar="LINES.txt")
     parser.add_argument("--filter", default="", help="parts of the names of jobs, separated by commas")
+    parser.add_argument("--cosine", default="0.9", help="the threshold of near copies among the rows")
     parser.add_argument("--threads", type=int, default=16, choices=range(2, 1025), metavar="N")
     parser.add_argument("--program", default="tensor-tools", help="the command to measure")
     arguments = parser.parse_args()
 
-    jobs = [job for job in JOBS if any(part in job.name for part in arguments.filter.split(","))]
+    chosen = [job for job in JOBS if any(part in job.name for part in arguments.filter.split(","))]
+    jobs = [job._replace(command=job.command.format(cosine=arguments.cosine)) for job in chosen]
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         write_inputs(arguments.embeddings, arguments.texts, folder)

@@ -1,5 +1,6 @@
 //! The threads of one step that prepares rows.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::sync::mpsc;
 
@@ -91,6 +92,14 @@ impl Workers {
         match &self.0 {
             Some(pool) => pool.install(|| list.par_sort_unstable()),
             None => list.sort_unstable(),
+        }
+    }
+
+    /// Equal elements end in any order.
+    pub(crate) fn sort_by<T: Send>(&self, list: &mut [T], compare: impl Fn(&T, &T) -> Ordering + Sync) {
+        match &self.0 {
+            Some(pool) => pool.install(|| list.par_sort_unstable_by(&compare)),
+            None => list.sort_unstable_by(compare),
         }
     }
 

@@ -94,6 +94,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(search::search, module)?)?;
     module.add_function(wrap_pyfunction!(spelling::align, module)?)?;
     module.add_function(wrap_pyfunction!(spelling::spell, module)?)?;
+    module.add_function(wrap_pyfunction!(spelling::unspelled, module)?)?;
     module.add_function(wrap_pyfunction!(memory::check_bytes, module)?)?;
     module.add_function(wrap_pyfunction!(memory::check_results, module)?)?;
     module.add_function(wrap_pyfunction!(memory::random_access_warning, module)?)?;

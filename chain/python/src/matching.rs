@@ -73,7 +73,7 @@ pub(crate) fn matches<'py>(
             None => all_pairs(kernels, tables, metric, threshold)?,
         };
         if options.one_to_one {
-            found = Links::from(found).one_to_one(metric);
+            found = Links::from(found).one_to_one(metric, engine.threads());
         } else if blocks.is_some() {
             found.sort_by_key(|pair| pair.left);
         }

@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
+use pyo3::types::{PyList, PyString};
 use tensor_datasets::files::CellType;
 
 /// The type of a column. Python only passes it on, and gives `None` for a column of strings.
@@ -29,6 +30,15 @@ impl ColumnType {
             _ => ("text", String::new()),
         }
     }
+}
+
+/// The positions of the values that are not their own spelling. Such a string is not well formed, or may hold a chat.
+#[pyfunction]
+pub(crate) fn unspelled(values: &Bound<'_, PyList>) -> Vec<usize> {
+    let is_spelled = |value: &Bound<'_, PyAny>| {
+        value.cast::<PyString>().is_ok_and(|text| text.to_str().is_ok_and(|text| !text.starts_with('[')))
+    };
+    values.iter().enumerate().filter(|(_, value)| !is_spelled(value)).map(|(at, _)| at).collect()
 }
 
 /// Spells a column whose cells come as the name of their type and the text that Python prints.

@@ -99,8 +99,7 @@ impl TextIndex {
         cells: Vec<PyBackedStr>,
     ) -> Result<(u32, Csr<'py>)> {
         let rows = py.detach(|| self.vectorizer.transform(&cells, engine.threads())).map_err(terms_error)?;
-        check_bytes(8 * (rows.nnz() + rows.rows()), "the rows")?;
-        Ok((self.vectorizer.known_columns(), arrays(py, &rows)))
+        Ok((self.vectorizer.known_columns(), arrays(py, rows)))
     }
 
     /// The term of each column.

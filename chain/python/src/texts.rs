@@ -16,7 +16,6 @@ use tensor_kernels::{Control, SparseBatch};
 use crate::engine::{Engine, control_of};
 use crate::error::{Error, Result};
 use crate::frontend::too_large;
-use crate::memory::check_bytes;
 
 /// Reading a byte of text takes about as long as so many multiply-adds.
 const WORK_PER_BYTE: usize = 256;
@@ -86,7 +85,7 @@ pub(crate) fn tfidf<'py>(
     let found = of_texts(py, engine, &lists, |lists, control| {
         TextRows::with_control(lists, &options, control).map_err(terms_error)
     })?;
-    Ok((found.terms.len().max(1), found.rows.iter().map(|rows| arrays(py, rows)).collect()))
+    Ok((found.terms.len().max(1), found.rows.into_iter().map(|rows| arrays(py, rows)).collect()))
 }
 
 /// A warning if `split_numbers` would make some texts of the one or two lists equal.
@@ -133,18 +132,14 @@ pub(crate) fn shingles<'py>(
     let found = of_texts(py, engine, &lists, |lists, control| {
         shingles_to_compare(lists, &options, control).map_err(too_large)
     })?;
-    check_bytes(found.iter().map(|rows| 8 * (rows.nnz() + rows.rows())).sum(), "the shingles")?;
 
     let dim = found.first().map_or(0, SparseBatch::dim);
-    Ok((dim, found.iter().map(|rows| arrays(py, rows)).collect()))
+    Ok((dim, found.into_iter().map(|rows| arrays(py, rows)).collect()))
 }
 
-pub(crate) fn arrays<'py>(py: Python<'py>, rows: &SparseBatch<'_>) -> Csr<'py> {
-    (
-        PyArray1::from_slice(py, rows.indptr()),
-        PyArray1::from_slice(py, rows.indices()),
-        PyArray1::from_slice(py, rows.values()),
-    )
+pub(crate) fn arrays<'py>(py: Python<'py>, rows: SparseBatch<'_>) -> Csr<'py> {
+    let (indptr, indices, values) = rows.into_arrays();
+    (PyArray1::from_vec(py, indptr), PyArray1::from_vec(py, indices), PyArray1::from_vec(py, values))
 }
 
 /// For each row of `width` cells, whether shingles suit it better than terms.

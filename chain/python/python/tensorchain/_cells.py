@@ -76,11 +76,13 @@ def has_words(value: Any) -> bool:
 
 
 def _spell(name: str, values: list[Any], are_sets: bool) -> Spelled:
-    texts = [value if isinstance(value, str) else "" for value in values if isinstance(value, str) or is_missing(value)]
-    if len(texts) == len(values):
-        texts = [text if text.isascii() else _well_formed(text) for text in texts]
-        # A string may hold the JSON of a chat.
-        return [_native.spell([("text", text)])[0][0] if text.startswith("[") else text for text in texts], None
+    positions = _native.unspelled(values)
+    if all(isinstance(values[at], str) or is_missing(values[at]) for at in positions):
+        texts = values.copy()
+        spelled, _ = _native.spell([_typed_text(name, values[at]) for at in positions])
+        for at, text in zip(positions, spelled, strict=True):
+            texts[at] = text
+        return texts, None
     cell = _typed_set if are_sets else _typed_text
     return _native.spell([cell(name, value) for value in values])
 

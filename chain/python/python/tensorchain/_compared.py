@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any, NamedTuple
@@ -180,7 +181,9 @@ class Reading(NamedTuple):
             [rows] = text_rows(reader, [table], terms, None, self.fold_accents, weights, self.split_numbers)
             return Compared(rows, self.metric, table.joined, share, wording=wording)
 
-        short = ["" if long else text for text, long in zip(table.joined, is_long, strict=True)]
+        short = list(table.joined)
+        for row in itertools.compress(itertools.count(), is_long):
+            short[row] = ""
         dim, [parts] = _native.tfidf(reader, [short], options)
         rows = Rows(table.name, len(short), dim, parts)
         metric = shingle_metric if all(is_long) else self.metric

@@ -9,13 +9,50 @@ use super::chained_crowds::chain_crowds;
 use super::joiner::{Joiner, Link, Pair};
 use crate::tasks::rows::{equal_groups, later_copies, without_copies};
 use crate::text::TextTable;
+use crate::workers::Workers;
+
+/// Pairs that one task judges, and that are collected before the threads share them.
+const TASK_PAIRS: usize = 256;
+const BATCH_PAIRS: usize = 1 << 16;
+
+/// Whether the second row may be dropped for the first.
+pub(super) type Condition<'a> = dyn Fn(usize, usize) -> bool + Sync + 'a;
 
 pub(super) struct Conditional<'a, J> {
     pub joiner: J,
     pub table: TextTable<'a>,
     pub threads: Threads,
-    /// Whether the second row may be dropped for the first.
-    pub allows_drop: &'a mut dyn FnMut(usize, usize) -> bool,
+    pub allows_drop: &'a Condition<'a>,
+}
+
+/// Runs a `join`, and passes on those of its pairs that meet a condition, in their order.
+fn filtered<E>(
+    threads: Threads,
+    condition: &Condition<'_>,
+    pair: &mut Pair<'_>,
+    join: impl FnOnce(&mut Pair<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    let mut judge = |batch: &mut Vec<(usize, usize, f64)>| {
+        let workers = Workers::new(threads, batch.len() / TASK_PAIRS);
+        let verdicts = workers.map(batch.chunks(TASK_PAIRS), |pairs| {
+            Vec::from_iter(pairs.iter().map(|&(left, right, _)| condition(left, right)))
+        });
+        for ((left, right, score), is_met) in batch.drain(..).zip(verdicts.into_iter().flatten()) {
+            if is_met {
+                pair(left, right, score);
+            }
+        }
+    };
+
+    let mut batch = Vec::new();
+    join(&mut |left, right, score| {
+        batch.push((left, right, score));
+        if batch.len() == BATCH_PAIRS {
+            judge(&mut batch);
+        }
+    })?;
+    judge(&mut batch);
+    Ok(())
 }
 
 impl<J: Joiner> Joiner for Conditional<'_, J> {
@@ -28,10 +65,8 @@ impl<J: Joiner> Joiner for Conditional<'_, J> {
         right: Option<&[u32]>,
         pair: &mut Pair<'_>,
     ) -> Result<(), J::Error> {
-        self.joiner.pairs_among(share, left, right, &mut |left, right, score| {
-            if (self.allows_drop)(left, right) {
-                pair(left, right, score);
-            }
+        filtered(self.threads, self.allows_drop, pair, |pair| {
+            self.joiner.pairs_among(share, left, right, pair)
         })
     }
 
@@ -41,11 +76,8 @@ impl<J: Joiner> Joiner for Conditional<'_, J> {
         many: &[u32],
         pair: &mut Pair<'_>,
     ) -> Result<(), J::Error> {
-        self.joiner.exact_pairs_between(few, many, &mut |left, right, score| {
-            if (self.allows_drop)(left.min(right), left.max(right)) {
-                pair(left, right, score);
-            }
-        })
+        let allows_drop = |left: usize, right: usize| (self.allows_drop)(left.min(right), left.max(right));
+        filtered(self.threads, &allows_drop, pair, |pair| self.joiner.exact_pairs_between(few, many, pair))
     }
 
     fn links_among(&mut self, rows: &[u32], link: &mut Link<'_>) -> Result<(), J::Error> {

@@ -3,12 +3,12 @@
 //! In each block, the long rows are compared by their shingles first, and then the others by their terms. Rows that are
 //! nearly long take part in both steps, since a copy can lie on the other side of the limit.
 
-use std::cell::LazyCell;
 use std::io;
+use std::sync::LazyLock;
 
 use tensor_kernels::{Kernels, SparseBatch, SparseMetric};
 
-use super::conditional::Conditional;
+use super::conditional::{Condition, Conditional};
 use super::joiner::{Access, BlockJoiner};
 use super::score::reaches_threshold;
 use super::{DuplicateOptions, Duplicates, FoundDuplicates, NEAREST_SHARE};
@@ -70,7 +70,7 @@ pub fn text_duplicates<F: Frontend>(
         options,
         by_terms,
         by_shingles: PairOptions { metric: texts.shingle_metric, ..by_terms },
-        records: Records::new(texts.table, texts.shingles.fold_accents, texts.whole_numbers),
+        records: Records::new(texts.table, texts.shingles, texts.whole_numbers),
         duplicates: Duplicates::new(rows).map_err(failure)?,
         nearest: options.nearest.then(|| Duplicates::new(rows)).transpose().map_err(failure)?,
     };
@@ -156,17 +156,16 @@ impl Job<'_> {
         let bytes = |rows: &[u32]| rows.iter().map(|&row| table.bytes(row as usize) as f64).sum::<f64>();
 
         let long = self.rows_with_shingles(block);
-        let wordings = LazyCell::new(|| Wordings::new(table, &long, &shingle_options));
-        let mut allows_any = |kept, row| wordings.allow_drop(kept, row);
-        let mut allows_long =
+        let wordings = LazyLock::new(|| Wordings::new(table, &long, &shingle_options));
+        let allows_any = |kept, row| wordings.allow_drop(kept, row);
+        let allows_long =
             |kept: usize, row: usize| (is_long[kept] || is_long[row]) && wordings.allow_drop(kept, row);
         if self.searches(long.len()) {
             self.search(task, &dropping.part(bytes(&long) / bytes(block)), &long)?;
         } else if !long.is_empty() {
             let kernels = dropping.part(bytes(&long) / bytes(block).max(1.0));
             let joiner = BlockJoiner::new(task, &kernels, Access::Copied(shingles), &self.by_shingles);
-            let allows_drop: &mut dyn FnMut(_, _) -> _ =
-                if chains { &mut allows_long } else { &mut allows_any };
+            let allows_drop: &Condition<'_> = if chains { &allows_long } else { &allows_any };
             self.duplicates.add_or_chain(
                 &mut Conditional { joiner, table, threads, allows_drop },
                 long.clone(),
@@ -177,7 +176,7 @@ impl Job<'_> {
         let stand_ins = if chains { Vec::new() } else { self.leave_short_pairs_to_terms(&long) };
         let is_open = |row: usize| !is_long[row] && (chains || self.duplicates.is_kept(row));
         let short = Vec::from_iter(block.iter().copied().filter(|&row| is_open(row as usize)));
-        let allows_drop = &mut |kept, row| {
+        let allows_drop = &|kept, row| {
             stand_ins.binary_search(&row).is_err()
                 && self
                     .unweighted_terms
@@ -202,7 +201,7 @@ impl Job<'_> {
             rows.retain(|row| self.duplicates.is_kept(*row as usize) || short.binary_search(row).is_err());
             if !rows.is_empty() {
                 let joiner = BlockJoiner::new(task, kernels, Access::Copied(shingles), &self.by_shingles);
-                let mut joiner = Conditional { joiner, table, threads, allows_drop: &mut allows_long };
+                let mut joiner = Conditional { joiner, table, threads, allows_drop: &allows_long };
                 nearest.assign_nearest(&self.duplicates, &mut joiner, &rows, self.by_shingles.metric)?;
             }
         }

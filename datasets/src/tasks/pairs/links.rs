@@ -2,10 +2,14 @@
 
 use std::io;
 
-use tensor_kernels::ScoredPair;
+use tensor_kernels::{ScoredPair, Threads};
 
 use crate::memory::check_memory;
 use crate::tasks::metric::RowMetric;
+use crate::workers::Workers;
+
+/// Pairs that are worth a task of the sort.
+const TASK_PAIRS: usize = 1 << 12;
 
 /// The pairs between two tables.
 #[derive(Debug, Default)]
@@ -29,10 +33,10 @@ impl Links {
     /// Takes the best pair whose rows are both still free, until none is left. A tie goes to the lower left row, and
     /// then to the lower right row. The result is sorted by its left rows.
     #[must_use]
-    pub fn one_to_one(self, metric: RowMetric) -> Vec<ScoredPair> {
+    pub fn one_to_one(self, metric: RowMetric, threads: Threads) -> Vec<ScoredPair> {
         let mut links = self.0;
         let rows_of = |pair: &ScoredPair| (pair.left, pair.right);
-        links.sort_unstable_by(|a, b| {
+        Workers::new(threads, links.len() / TASK_PAIRS).sort_by(&mut links, |a, b| {
             metric.nearest_first(a.score, b.score).then(rows_of(a).cmp(&rows_of(b)))
         });
 

@@ -1,8 +1,9 @@
 //! Applies the conditions for texts that are compared by their terms, in which one word or number weighs too little.
 
 use std::borrow::Cow;
+use std::sync::OnceLock;
 
-use foldhash::HashMap;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::messages;
 use super::own_words::Words;
@@ -10,33 +11,35 @@ use crate::text::numbers::for_each_value;
 use crate::text::shingles::Shingler;
 use crate::text::words::{fold, for_each_word, is_alphanumeric, is_numeric, without_accents};
 use crate::text::{DEFAULT_SHINGLE_WORDS, LONG_TEXT_CHARS, ShingleOptions, TextTable};
+use crate::workers::Workers;
+
+/// Rows that one task frees.
+const TASK_ROWS: usize = 1_024;
 
 /// Reads each row when it is first in a pair.
 pub(crate) struct Records<'a> {
     table: TextTable<'a>,
-    fold_accents: bool,
+    shingles: ShingleOptions,
     whole_numbers: bool,
-    shingler: Shingler,
-    /// Gives each distinct number, symbol and cell a short id.
-    ids: HashMap<String, u32>,
-    known: Vec<Option<Box<Record>>>,
+    known: Vec<OnceLock<Box<Record>>>,
 }
 
+/// Numbers, symbols and cells are compared by their hashes.
 struct Record {
     /// Those of each cell.
     values: Vec<Values>,
     words: Words,
     /// The words of each cell, if there are several cells.
-    cells: Vec<u32>,
+    cells: Vec<u64>,
     messages: Vec<u32>,
 }
 
 /// The numbers of a cell, each as often as it occurs, and its symbols.
 #[derive(Default)]
 struct Values {
-    ascending: Vec<u32>,
+    ascending: Vec<u64>,
     /// The same without the symbols, some of which may be mere separators.
-    numbers: Vec<u32>,
+    numbers: Vec<u64>,
     /// Whether the cell begins with a number and has more than numbers, as `12 oz` does.
     is_quantity: bool,
     /// Whether the cell is neither empty nor long, so that one more number names something else, as in `Toy Story 2`.
@@ -54,29 +57,19 @@ impl Values {
 }
 
 impl<'a> Records<'a> {
-    /// The options are those of [`TermOptions`](crate::text::TermOptions).
-    pub(crate) fn new(table: TextTable<'a>, fold_accents: bool, whole_numbers: bool) -> Self {
+    /// `whole_numbers` is that of [`TermOptions`](crate::text::TermOptions). Of the `shingles`, the length does not count.
+    pub(crate) fn new(table: TextTable<'a>, shingles: ShingleOptions, whole_numbers: bool) -> Self {
         Self {
             table,
-            fold_accents,
+            shingles: ShingleOptions { words: DEFAULT_SHINGLE_WORDS, ..shingles },
             whole_numbers,
-            shingler: Shingler::new(&ShingleOptions {
-                fold_accents,
-                ..ShingleOptions::new(DEFAULT_SHINGLE_WORDS)
-            }),
-            ids: HashMap::default(),
-            known: std::iter::repeat_with(|| None).take(table.rows()).collect(),
+            known: std::iter::repeat_with(OnceLock::new).take(table.rows()).collect(),
         }
     }
 
     /// Whether neither row says something that contradicts the other.
-    pub(crate) fn allow_drop(&mut self, kept: usize, row: usize) -> bool {
-        for row in [kept, row] {
-            if self.known[row].is_none() {
-                self.known[row] = Some(Box::new(self.read(row)));
-            }
-        }
-        let (Some(a), Some(b)) = (&self.known[kept], &self.known[row]) else { return false };
+    pub(crate) fn allow_drop(&self, kept: usize, row: usize) -> bool {
+        let [a, b] = [kept, row].map(|row| self.known[row].get_or_init(|| Box::new(self.read(row))));
 
         a.values.iter().zip(&b.values).all(|(a, b)| a.agree_with(b))
             && !have_swapped_cells(&a.cells, &b.cells)
@@ -84,26 +77,26 @@ impl<'a> Records<'a> {
             && !have_other_words(a, b)
     }
 
-    fn read(&mut self, row: usize) -> Record {
+    fn read(&self, row: usize) -> Record {
         let cells = self.table.cells(row);
         let folded = Vec::from_iter(cells.iter().map(|cell| self.fold(cell)));
-        let messages = self.shingler.messages_of_lists(cells).to_vec();
+        let messages = Shingler::messages_of_lists(cells, &self.shingles);
         let several = if cells.len() > 1 { folded.as_slice() } else { &[] };
         Record {
             values: folded.iter().enumerate().map(|(column, cell)| self.values_of(column, cell)).collect(),
             words: if messages.is_empty() { words_of_short_cells(&folded) } else { Words::default() },
-            cells: several.iter().map(|cell| self.id_of_words(cell)).collect(),
+            cells: several.iter().map(|cell| hash_of_words(cell)).collect(),
             messages,
         }
     }
 
-    fn values_of(&mut self, column: usize, folded: &str) -> Values {
+    fn values_of(&self, column: usize, folded: &str) -> Values {
         let mut ascending = Vec::new();
         let mut has_only_numbers = true;
         for_each_word(folded, |word| {
             has_only_numbers &= word.chars().all(is_numeric);
             if !word.contains(is_alphanumeric) {
-                ascending.push(self.id_of(word));
+                ascending.push(xxh3_64(word.as_bytes()));
             }
         });
         // Dates, postcodes and phone numbers are often mistyped in true duplicates.
@@ -112,7 +105,7 @@ impl<'a> Records<'a> {
         }
 
         let mut numbers = Vec::new();
-        for_each_value(folded, self.whole_numbers, |number| numbers.push(self.id_of(number)));
+        for_each_value(folded, self.whole_numbers, |number| numbers.push(xxh3_64(number.as_bytes())));
         numbers.sort_unstable();
         ascending.sort_unstable();
         ascending.dedup();
@@ -124,24 +117,23 @@ impl<'a> Records<'a> {
     }
 
     fn fold(&self, cell: &str) -> String {
-        let has_accents = self.fold_accents && !cell.is_ascii();
+        let has_accents = self.shingles.fold_accents && !cell.is_ascii();
         fold(&if has_accents { without_accents(cell).into() } else { Cow::from(cell) })
     }
+}
 
-    fn id_of_words(&mut self, folded: &str) -> u32 {
-        let mut words = String::new();
-        for_each_word(folded, |word| words.extend([word, " "]));
-        self.id_of(&words)
+impl Drop for Records<'_> {
+    fn drop(&mut self) {
+        let read = self.known.iter().filter(|record| record.get().is_some()).count();
+        let workers = Workers::new(self.shingles.threads, read / TASK_ROWS);
+        workers.map(self.known.chunks_mut(TASK_ROWS), |records| records.fill_with(OnceLock::new));
     }
+}
 
-    fn id_of(&mut self, text: &str) -> u32 {
-        if let Some(&id) = self.ids.get(text) {
-            return id;
-        }
-        let id = self.ids.len() as u32;
-        self.ids.insert(text.to_owned(), id);
-        id
-    }
+fn hash_of_words(folded: &str) -> u64 {
+    let mut words = String::new();
+    for_each_word(folded, |word| words.extend([word, " "]));
+    xxh3_64(words.as_bytes())
 }
 
 fn is_short(cell: &str) -> bool {
@@ -168,12 +160,12 @@ fn have_other_words(a: &Record, b: &Record) -> bool {
     a.words.in_columns(differs).differ_from(&b.words.in_columns(differs))
 }
 
-fn is_subset(some: &[u32], ascending: &[u32]) -> bool {
+fn is_subset(some: &[u64], ascending: &[u64]) -> bool {
     let mut rest = ascending.iter();
     some.iter().all(|value| rest.any(|other| other == value))
 }
 
-fn have_swapped_cells(a: &[u32], b: &[u32]) -> bool {
+fn have_swapped_cells(a: &[u64], b: &[u64]) -> bool {
     let differing = || a.iter().zip(b).filter(|(a, b)| a != b);
     differing().any(|(in_a, in_b)| differing().any(|other| other == (in_b, in_a)))
 }
@@ -185,7 +177,8 @@ mod tests {
     /// A bar separates the cells. The order of the rows must not matter.
     fn are_duplicates(a: &str, b: &str) -> bool {
         let cells = Vec::from_iter(a.split('|').chain(b.split('|')));
-        let mut records = Records::new(TextTable::new(&cells, cells.len() / 2), false, true);
+        let shingles = ShingleOptions::new(DEFAULT_SHINGLE_WORDS);
+        let records = Records::new(TextTable::new(&cells, cells.len() / 2), shingles, true);
         let allows_drop = records.allow_drop(0, 1);
         assert_eq!(records.allow_drop(1, 0), allows_drop, "{a} and {b}");
         allows_drop

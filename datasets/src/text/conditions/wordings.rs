@@ -1,6 +1,6 @@
 //! Applies the conditions for shingles to some rows in memory, for a join that lists its pairs.
 
-use std::cell::OnceCell;
+use std::sync::OnceLock;
 
 use foldhash::{HashMap, HashSet};
 
@@ -16,7 +16,7 @@ pub(crate) struct Wordings<'a> {
     words: Vec<u32>,
     /// Where each of those begins, and where the last ends.
     bounds: Vec<usize>,
-    frequencies: OnceCell<HashMap<u32, u32>>,
+    frequencies: OnceLock<HashMap<u32, u32>>,
 }
 
 impl<'a> Wordings<'a> {
@@ -32,7 +32,7 @@ impl<'a> Wordings<'a> {
                 bounds.push(words.len());
             }
         }
-        Self { rows, passages: Passages::new(options.words), words, bounds, frequencies: OnceCell::new() }
+        Self { rows, passages: Passages::new(options.words), words, bounds, frequencies: OnceLock::new() }
     }
 
     /// Whether `row` says nothing that `kept` does not.

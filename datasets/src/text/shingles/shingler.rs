@@ -78,9 +78,13 @@ impl Shingler {
     }
 
     /// The messages of those cells that are lists.
-    pub(crate) fn messages_of_lists(&mut self, cells: &[&str]) -> &[u32] {
-        self.hash_messages(cells, false);
-        &self.messages
+    pub(crate) fn messages_of_lists(cells: &[&str], options: &ShingleOptions) -> Vec<u32> {
+        if cells.iter().enumerate().all(|(column, cell)| messages_of(cell, column).is_none()) {
+            return Vec::new();
+        }
+        let mut shingler = Self::new(options);
+        shingler.hash_messages(cells, false);
+        shingler.messages
     }
 
     fn hash_messages(&mut self, cells: &[impl AsRef<str>], includes_first_cell: bool) {

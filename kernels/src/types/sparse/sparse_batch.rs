@@ -245,6 +245,13 @@ impl<'a> SparseBatch<'a> {
         (&self.indices[range.clone()], &self.values[range])
     }
 
+    /// The row pointers, the columns and the values. Only borrowed ones are copied.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_arrays(self) -> (Vec<usize>, Vec<u32>, Vec<f32>) {
+        (self.indptr.into_owned(), self.indices.into_owned(), self.values.into_owned())
+    }
+
     /// Row pointers, `rows() + 1` of them.
     #[must_use]
     pub fn indptr(&self) -> &[usize] {

@@ -4,7 +4,6 @@ use foldhash::HashMap;
 use tensor_kernels::ScoredPair;
 
 use super::components::root_in;
-use crate::tasks::metric::RowMetric;
 
 /// An estimate for a pair's entries in two maps.
 pub(super) const BYTES_PER_PAIR: u64 = 64;
@@ -15,17 +14,12 @@ const ROUND_PAIRS: usize = 1 << 16;
 
 /// The rows of the `pairs`, each with the lowest row of its group. A row stands for `weight` equal ones.
 ///
-/// The pairs are taken best first, and a tie goes to the lower rows. The result is incomplete once `is_cancelled`.
+/// The pairs are taken in their order. The result is incomplete once `is_cancelled`.
 pub(super) fn merge(
     pairs: &mut [ScoredPair],
-    metric: RowMetric,
     weight: &dyn Fn(u32) -> u64,
     is_cancelled: &dyn Fn() -> bool,
 ) -> Vec<(u32, u32)> {
-    let rows_of = |pair: &ScoredPair| (pair.left, pair.right);
-    pairs.sort_unstable_by(|a, b| {
-        metric.nearest_first(a.score, b.score).then_with(|| rows_of(a).cmp(&rows_of(b)))
-    });
     let rows = renumber(pairs);
 
     let mut forest = Forest::new(&rows, weight);

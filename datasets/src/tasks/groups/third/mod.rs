@@ -131,12 +131,18 @@ fn divide(
     // A second approximate join may pair rows that the first left in different components.
     let root_of = |pair: &ScoredPair| roots[pair.left as usize];
     loose.retain(|pair| root_of(pair) == roots[pair.right as usize]);
-    loose.sort_unstable_by_key(root_of);
+
+    // Within a component the best pairs come first, and a tie goes to the lower rows.
+    let workers = Workers::new(Threads::from_count(kernels.threads()), loose.len() / TASK_PAIRS);
+    workers.sort_by(loose, |a, b| {
+        let by_score =
+            root_of(a).cmp(&root_of(b)).then_with(|| options.metric.nearest_first(a.score, b.score));
+        by_score.then((a.left, a.right).cmp(&(b.left, b.right)))
+    });
 
     let is_cancelled = || kernels.control().is_some_and(|control| control.is_cancelled());
-    let workers = Workers::new(Threads::from_count(kernels.threads()), loose.len() / TASK_PAIRS);
     let merged = workers.map(loose.chunk_by_mut(|a, b| root_of(a) == root_of(b)), |pairs| {
-        merging::merge(pairs, options.metric, &|row| copies.weight(row), &is_cancelled)
+        merging::merge(pairs, &|row| copies.weight(row), &is_cancelled)
     });
     for (row, group) in merged.into_iter().flatten() {
         lowest[row as usize] = group;

@@ -73,7 +73,8 @@ fn compare(
             None => emit(pair),
         })
     })?;
-    links.unwrap_or_default().one_to_one(options.metric).into_iter().try_for_each(emit)?;
+    let threads = tensor_kernels::Threads::from_count(job.kernels.threads());
+    links.unwrap_or_default().one_to_one(options.metric, threads).into_iter().try_for_each(emit)?;
     let summary = comparison.conclude(&outcome);
 
     if let Some((shards, corpus)) = shards.zip(corpus) {
