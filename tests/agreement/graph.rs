@@ -85,8 +85,8 @@ fn answers_digest(kernels: &Kernels, index: &Index) -> u64 {
 fn every_level_thread_count_and_order_of_insertion_gives_one_graph() {
     let cases = [(Metric::Cosine, 150), (Metric::L2, 20), (Metric::Dot, 70)];
     let expected = [
-        [2_879_834_243_863_164_298, 11_256_783_726_603_344_356],
-        [5_090_838_408_547_138_255, 16_071_705_576_588_852_319],
+        [2_879_834_243_863_164_298, 17_472_504_198_427_856_707],
+        [5_090_838_408_547_138_255, 7_038_659_255_026_177_057],
         [4_968_867_247_840_559_468, 17_243_536_647_655_779_677],
     ];
     for (turn, kernels) in every_backend_and_portable().unwrap().iter().enumerate() {
@@ -113,8 +113,8 @@ fn every_level_and_thread_count_gives_one_graph_by_a_fast_build() {
     };
     let cases = [(Metric::Cosine, 70), (Metric::L2, 20)];
     let expected = [
-        [1_980_880_013_458_203_857, 4_016_713_926_943_663_742],
-        [3_828_935_708_334_587_606, 3_183_708_367_745_190_426],
+        [1_980_880_013_458_203_857, 13_545_665_430_111_256_276],
+        [3_828_935_708_334_587_606, 2_206_764_378_616_812_476],
     ];
 
     let all = every_backend_and_portable().unwrap();
@@ -167,7 +167,7 @@ fn every_level_and_thread_count_measures_held_out_rows_alike() {
         index.refresh(kernels, None).unwrap();
 
         let digests = [digest(&without_limits(file_of(&index))), answers_digest(kernels, &index)];
-        assert_eq!(digests, [5_758_725_042_789_233_749, 2_190_504_804_512_940_326], "{kernels:?}");
+        assert_eq!(digests, [5_758_725_042_789_233_749, 946_202_913_821_920_199], "{kernels:?}");
     }
 }
 

@@ -227,7 +227,14 @@ fn chains_are_the_same_without_counting_their_pairs() {
             )
         };
         let copied = in_blocks(&kernels(), &Silent, tables, Access::Copied(rows), &options);
-        for got in [copied, within(None), within(Some(350_000))].map(Result::unwrap) {
+        let copied = copied.unwrap();
+        // An approximate join then gets the rows in parts, and may miss other pairs.
+        let is_approximate = recall.is_some() && rows.dense().is_some();
+        let [removed, of_counting] = [&copied, &expected].map(|found| found.duplicates.removed().count());
+        assert!(removed * 10 >= of_counting * 9, "{removed} of {of_counting}");
+        let expected = if is_approximate { &copied } else { &expected };
+
+        for got in [&copied, &within(None).unwrap(), &within(Some(350_000)).unwrap()] {
             assert!(verdicts(&got.duplicates) == verdicts(&expected.duplicates), "{recall:?}");
             assert_eq!(got.outcome.recall, expected.outcome.recall);
         }

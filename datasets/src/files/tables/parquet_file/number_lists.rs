@@ -242,7 +242,8 @@ mod tests {
                 let loaded =
                     load_with(file.path(), &options, &Reading::new(Threads::from_count(threads))).unwrap();
                 let Rows::Narrow(rows) = loaded.rows else { panic!("{element} was widened") };
-                assert_eq!(rows.view().gather(0..ROWS), expected.to_vec(), "{element} on {threads} threads");
+                let values = (0..ROWS * 50).map(|at| rows.view().value(at / 50, at % 50));
+                assert!(values.eq(expected.iter().copied()), "{element} on {threads} threads");
             }
         }
     }
