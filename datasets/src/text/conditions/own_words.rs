@@ -29,6 +29,8 @@ const OPTIONAL_WORDS: [&str; 20] = [
 ];
 /// Among shorter words, one letter makes another word: `ham` and `jam`, `XL` and `XXL`.
 const MIN_RESPELT_LETTERS: usize = 4;
+/// A longer word is rather a part of a compound, as `Pango` is of `PangoCairo`.
+const MAX_ABBREVIATION_LETTERS: usize = 4;
 
 /// The words of a row, without their digits.
 #[derive(Default)]
@@ -130,7 +132,7 @@ fn are_one_word(a: &str, b: &str) -> bool {
         return strsim::osa_distance(short, long) <= 1;
     }
     // More than half of a word is often another one, as `with` is of `without`.
-    2 * short_letters <= long_letters && abbreviates(short, long)
+    short_letters <= MAX_ABBREVIATION_LETTERS && 2 * short_letters <= long_letters && abbreviates(short, long)
 }
 
 /// Up to 89, which covers volumes and sequels, and spells hardly any word.
@@ -138,8 +140,12 @@ fn is_roman_numeral(word: &str) -> bool {
     word.chars().all(|letter| matches!(letter, 'i' | 'v' | 'x' | 'l'))
 }
 
-/// Whether `long` has the letters of `short` in order.
+/// Whether `long` has the letters of `short` in order. One that skips letters and ends in a vowel is a word itself, as
+/// `core` is beside `concurrent`.
 fn abbreviates(short: &str, long: &str) -> bool {
+    if short.len() == MAX_ABBREVIATION_LETTERS && short.ends_with(['a', 'e', 'i', 'o', 'u']) {
+        return long.starts_with(short);
+    }
     let mut long = long.chars();
     short.chars().all(|letter| long.any(|other| other == letter))
 }
