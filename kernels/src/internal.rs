@@ -57,6 +57,6 @@ pub mod partitioned_kmeans {
 /// The allocator of this project's programs.
 pub mod allocator {
     pub use crate::platform::allocator::{
-        Watched, exit_at_once, on_failure, release_free_pages, use_one_arena,
+        Watched, exit_at_once, on_failure, return_large_blocks, use_one_arena,
     };
 }

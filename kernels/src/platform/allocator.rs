@@ -43,12 +43,13 @@ pub fn use_one_arena() {
     }
 }
 
-/// Makes glibc's allocator return the pages of freed blocks, which it would keep beside later and larger ones.
-pub fn release_free_pages() {
+/// Makes glibc's allocator return every large block when it is freed. By default it learns to keep those of up to 32 MiB,
+/// which saves page faults, but can add half to what a job holds.
+pub fn return_large_blocks() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: the call takes no pointer, and touches only blocks that have been freed.
+    // SAFETY: the call takes no pointer, and only stores a size that the allocator reads for each new block.
     unsafe {
-        libc::malloc_trim(0);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 128 << 10);
     }
 }
 

@@ -169,9 +169,6 @@ impl<'a, 't, F: Frontend> BlockJoiner<'a, 't, F> {
         lists: Lists<'_>,
         pair: &mut Pair<'_>,
     ) -> Result<(), F::Error> {
-        if let Some((_, store)) = rows.local {
-            store.begin_join(lists.rows());
-        }
         if !lists.have_pairs() || self.try_approximate(kernels, rows, lists, pair)? {
             return Ok(());
         }

@@ -5,7 +5,6 @@ use std::hint::black_box;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use tensor_kernels::internal::allocator::release_free_pages;
 use tensor_kernels::internal::batched::{
     BATCHED_ROW_BYTES, Batch, BatchError, Pass, RowBuffer, Store, batch_row_bytes, run_batch,
 };
@@ -54,7 +53,6 @@ pub(super) struct LocalStore<'a> {
     threshold: Threshold,
     /// What the limits leave for a join and its batches.
     budget: u64,
-    has_budget: bool,
     spill: Option<&'a Path>,
     /// They are overwritten by each pass.
     scratch: OnceCell<Vec<ScratchFile>>,
@@ -86,7 +84,6 @@ impl<'a> LocalStore<'a> {
             metric,
             threshold,
             budget: limits.memory.unwrap_or(u64::MAX).saturating_sub(TASK_ROW_BYTES * rows.rows() as u64),
-            has_budget: limits.memory.is_some(),
             spill: limits.spill.as_deref(),
             scratch: OnceCell::new(),
             workers,
@@ -102,13 +99,6 @@ impl<'a> LocalStore<'a> {
     /// Whether a join may take so many bytes.
     pub(super) fn has_room_for(&self, bytes: u64) -> bool {
         bytes <= SMALL.min(self.budget) || bytes <= self.spare_memory(0)
-    }
-
-    /// Within a budget, one large join must not find the freed memory of the one before still in use.
-    pub(super) fn begin_join(&self, rows: usize) {
-        if self.has_budget && (rows * self.rows.row_bytes()) as u64 >= SMALL {
-            release_free_pages();
-        }
     }
 
     fn piece_rows(&self) -> usize {

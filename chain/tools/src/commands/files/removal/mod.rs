@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use tensor_datasets::files::Dialect;
 use tensor_datasets::tasks::corpus::{Corpus, CorpusError, Labels, ScanOptions};
+use tensor_kernels::internal::allocator;
 
 pub(super) use self::args::RemovalArgs;
 pub(super) use self::listing::{Partner, PlainComparison};
@@ -98,6 +99,9 @@ impl Removal<'_> {
         let Self { config, args, .. } = self;
         let out = args.out.as_deref().filter(|_| !args.prints_kept_rows()).map(home::expand).transpose()?;
         let scratch = shards::scratch_folder(args.scratch.as_deref())?;
+        if args.memory.is_some() && !self.has_texts {
+            allocator::return_large_blocks();
+        }
         Ok(resolve(ResourceRequest {
             inputs: &[&*args.files, self.against].concat(),
             out: out.as_deref(),
